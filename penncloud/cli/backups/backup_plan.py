@@ -56,7 +56,7 @@ from penncloud.services.backups.plan.plans import BackupStatus, DeletesBackups, 
 from penncloud.services.backups.plan.recovery_key import RecoveryKey, key_id
 from penncloud.services.backups.plan.state import HOW_TO_CONFIRM, SHARES_DISK, StoredPlan
 from penncloud.services.backups.storage.files import BackupDamaged
-from penncloud.services.backups.storage.planned import PlannedRun
+from penncloud.services.backups.storage.planned import LOCK_WAIT_S, PlannedRun
 from penncloud.services.backups.storage.repository import Repository
 from penncloud.services.backups.storage.watch import Watch
 from penncloud.services.cloud import DECLARATIONS, Cloud
@@ -406,6 +406,10 @@ def _run(arguments: argparse.Namespace) -> int:
                 report=progress.print,
                 progress=watch.progress("verify"),
                 pruning_progress=watch.progress("prune"),
+                # Otherwise each restart would be reported as a failure until the backup is complete.
+                lock_wait_s=LOCK_WAIT_S
+                if arguments.parent and is_bucket(stored.plan.target)
+                else 0,
                 confirmed=permission.confirmed,
                 withheld=setup.withheld if setup else (),
                 features=DECLARATIONS,

@@ -28,7 +28,7 @@ from penncloud.services.backups.plan.plan import (
     next_time,
 )
 from penncloud.services.backups.plan.plans import BACKUP, DeletesBackups
-from penncloud.services.backups.plan.state import Made, State, StoredPlan, findings
+from penncloud.services.backups.plan.state import Made, RunProgress, State, StoredPlan, findings
 from penncloud.services.backups.storage import files
 from penncloud.services.backups.storage.create import create_backup
 from penncloud.services.backups.storage.planned import PlannedRun
@@ -149,6 +149,7 @@ class AutomaticBackupTests(BackupTestCase):
     """The job runs as in a frontend, and `run_at_agent` stands for the process that an agent starts."""
 
     room_for_backups = 1000
+    lock_wait_s = 0
 
     def setUp(self):
         super().setUp()
@@ -194,6 +195,7 @@ class AutomaticBackupTests(BackupTestCase):
                 len,
                 no_progress,
                 features=DECLARATIONS,
+                lock_wait_s=self.lock_wait_s,
             ).run()
         finally:
             repository.close()
@@ -260,6 +262,30 @@ class AutomaticBackupTests(BackupTestCase):
         status = self.after(3600)
         self.assertEqual(status.problem, "")
         self.assertGreater(status.latest.name, second)
+
+    def test_run_waits_until_the_lock_of_a_dead_process_has_expired(self):
+        self.recovery_key = self.run_now(self.plans.set("admin", self.plan))
+        self.lock_wait_s = 150
+        for held_s in 200, 120:
+            self.now += 3600
+            with closing(Repository(self.root, self.recovery_key)) as holder:
+                holder.open_to_write()
+                run = Deferred.fromCoroutine(self.run_at_agent(self.environment, ""))
+                self.environment.reactor.pump([10] * (held_s // 10))
+            self.environment.reactor.advance(10)
+            if held_s > self.lock_wait_s:
+                self.failureResultOf(run, DirectoryLocked)
+        self.successResultOf(run)
+        self.assertEqual(len(self.names()), 1)
+
+    def test_failure_is_not_shown_while_the_next_attempt_advances(self):
+        self.room_for_backups = 0
+        self.run_now(self.plans.set("admin", self.plan))
+        self.failureResultOf(self.jobs(), OSError)
+        self.run_now(self.plans.record_progress(RunProgress("backup", 0.6, self.now)))
+        self.assertEqual(self.run_now(self.plans.status()).problem, "")
+        self.run_now(self.plans.record_progress(None))
+        self.assertNotEqual(self.run_now(self.plans.status()).problem, "")
 
     def manual_backups(self, count):
         self.recovery_key = self.run_now(self.plans.set("admin", self.plan))

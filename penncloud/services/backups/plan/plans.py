@@ -135,13 +135,14 @@ class BackupPlans(BackupSetup):
         job = (stored and await self._common.jobs.find(BACKUP)) or Job()
         due = None if stored is None else next_backup(stored.plan, state, self._now())
         is_due = state.wants_check or (due is not None and due <= self._now())
-        problem = job.error if job.failures and is_due else ""
         regular = last_regular(stored.plan if stored else None, state)
         about_disk = [SHARES_DISK] if regular and regular.shares_disk else []
         progress = await self._row.get(PROGRESS) if stored else None
         # A run that is killed leaves its progress behind.
         if progress and abs(self._now() - progress.at) > _PROGRESS_S:
             progress = None
+        # An attempt that continues after an interruption can take days.
+        problem = job.error if job.failures and is_due and not progress else ""
         return BackupStatus(
             plan=stored.plan if stored else None,
             key_id=key_id(stored.fingerprint) if stored else "",

@@ -15,9 +15,10 @@ from typing import Final
 
 from attrs import field, frozen
 from msgspec.structs import replace
+from twisted.internet.task import deferLater
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
 from penncloud.platform.i18n import message_of, shortened_cause, tr
 from penncloud.platform.text.sizes import size_text
 from penncloud.rpc.registration import DATA_VERSION
@@ -51,6 +52,9 @@ _MAX_PROBLEM_CHARACTERS: Final = 500
 ROTATION_S: Final = 8 * 7 * 86400
 # The age up to which the last backup that the previous release can read is kept.
 _ROLLBACK_KEPT_S: Final = 30 * 86400
+# The lock that a killed run has left in a bucket expires within this time.
+LOCK_WAIT_S: Final = 150
+_LOCK_RETRY_S: Final = 10
 
 
 def made_of(repository: Repository, manifest: Manifest, shares_disk: bool | None = None) -> Made:
@@ -86,7 +90,8 @@ class PlannedRun:
 
     `back_up(is_full)` writes a backup to `repository`, the plan's target. `confirmed` is as in
     `Permission`, and `withheld` are the configuration keys that need a confirmation. `shares_disk` finds
-    the value of `Made.shares_disk`. `progress` is that of a verification.
+    the value of `Made.shares_disk`. `progress` is that of a verification. The run waits for a locked target
+    for `lock_wait_s`.
     """
 
     environment: Environment
@@ -101,6 +106,7 @@ class PlannedRun:
     features: Sequence[type[Feature]] = field(kw_only=True)
     shares_disk: Callable[[], Awaitable[bool | None]] | None = field(kw_only=True, default=None)
     pruning_progress: ShowProgress = field(kw_only=True, default=no_progress)
+    lock_wait_s: int = field(kw_only=True, default=0)
 
     @property
     def _permission(self) -> Permission:
@@ -120,7 +126,7 @@ class PlannedRun:
             return await self._state()
         if self.repository.exists() and not self._permission.is_key_confirmed:
             self.repository.prove_key()
-        self.repository.open_to_write()
+        await self._open_to_write()
         # Read under the lock, because another run may just have ended.
         state = await self._state()
         due = next_backup(self.stored.plan, state, self.environment.now())
@@ -145,6 +151,14 @@ class PlannedRun:
             await self._check(state.kept[-1].name, state.check if is_partial else None)
         await self._thin()
         return await self._state()
+
+    async def _open_to_write(self) -> None:
+        for _ in range(self.lock_wait_s // _LOCK_RETRY_S):
+            with contextlib.suppress(DirectoryLocked):
+                self.repository.open_to_write()
+                return
+            await deferLater(self.environment.reactor, _LOCK_RETRY_S)
+        self.repository.open_to_write()
 
     async def _back_up_or_thin(self, state: State) -> Manifest:
         """Back up. If the target is full, apply the retention, which may have been shortened for that."""
