@@ -254,6 +254,9 @@ class FilesFeature(Feature):
             # A tab that is still open would take the restored content for its own last save, and replace it.
             await Row(self._table, row).delete_all(SESSIONS)
 
+    async def repair_after_loss(self, owner: str) -> None:
+        await confirm_owners(self.files.tree(owner))
+
     async def _index(self, owner: str) -> float | None:
         due = (
             await self.files.words(owner).update(self._renderer),

@@ -57,6 +57,36 @@ class SharingTests(TransferCase):
             self.assertEqual(self.owned("bob"), expected)
             self.check_contents()
 
+    def test_file_that_was_uploaded_in_parts(self):
+        uploads = self.files.partial_uploads("ann")
+
+        async def upload(upload_id):
+            await uploads.create(upload_id)
+            for number in (1, 2):
+                part = await uploads.write_part(upload_id, number)
+                await part.write(large(str(number)))
+                await part.finish()
+            await uploads.finish(upload_id, folder_id, "parts", overwrite=True)
+
+        folder_id = self.entry("ann", "work").id
+        run_now(upload("first"))
+        run_now(upload("again"))
+        self.assertEqual(self.used("ann"), 10_001 + 10_000)
+        self.copy("bob", "work/parts", "parts")
+        self.erase("ann")
+        self.check_contents()
+        self.assertEqual(self.owned("bob"), {"parts": large("1") + large("2")})
+        self.erase("bob")
+        self.assertEqual((self.table.chunk_rows(), self.owner_lists()), ([], []))
+
+    def test_copies_outlive_a_transfer_to_a_new_owner(self):
+        self.copy("bob", "work/plans", "plans")
+        run_now(self.files_feature.hand_over("bob", "carl"))
+        for user in ("bob", "ann"):
+            self.erase(user)
+        self.check_contents()
+        self.assertEqual(self.owned("carl"), {"bob": {"plans": self.plans}})
+
     def test_equal_uploads_of_two_users_share_nothing(self):
         self.save("bob", "a.txt", large("a"))
         self.assertEqual(len(self.table.chunk_rows()), 3)
