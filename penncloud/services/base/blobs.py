@@ -374,6 +374,7 @@ class BlobWriter:
         if parts:
             await self.write(msgspec.json.encode(parts))
         stored = await self.finish()
+        self.content = None  # It is only the list.
         size = sum(part.size for part in parts)
         return BlobRef(self.id, size, CHUNK_BYTES, parts_bytes=stored.size)
 

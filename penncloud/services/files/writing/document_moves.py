@@ -116,7 +116,8 @@ class DocumentMoves:
         for file_id, move in self._begun.items():
             column = MOVES[file_id]
             with suppress(Conflict):  # The time was up.
-                if is_refused or await if_exists(self._source.find_id(file_id)):
+                found = await if_exists(self._source.find_id(file_id))
+                if is_refused or found:
                     mark = MARKS[file_id].put(move.mark)
                     await self._source.mutate([column.if_value(move), column.delete(), mark])
                 else:
