@@ -396,6 +396,9 @@ class Feature:
     async def repair_restored(self, row: bytes) -> None:
         """Fix data that a restore has made stale. Called for each owned row of the feature in the backup."""
 
+    async def repair_after_loss(self, owner: str) -> None:
+        """Write again what an owner has in rows of no owner. A recovery that lost cells calls it for all."""
+
 
 async def convert_old_data(features: Sequence[Feature], only_owner: str = "") -> None:
     """Convert the data of earlier releases, which features cannot read. Raises DataTooNew, Unavailable."""

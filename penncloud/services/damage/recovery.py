@@ -14,6 +14,7 @@ import heapq
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, suppress
+from functools import partial
 from itertools import groupby
 from operator import itemgetter
 from typing import Final
@@ -119,6 +120,7 @@ class Recovery:
         )
         self.rows: dict[Loss, set[bytes]] = defaultdict(set)
         self.gaps: dict[CellName, Gap] = {}
+        self._owners: set[str] = set()
         self._access: list[SavedCell] = []
         self._doubtful_access: set[CellName] = set()
         saved = backup.manifest.tablets if backup else ()
@@ -140,7 +142,7 @@ class Recovery:
 
     def _survey(self) -> None:
         """Read all cells, without their large values."""
-        access, owners = AccessCells(self._features), set()
+        access, owners = AccessCells(self._features), self._owners
         kinds = [kind for feature in self._features for kind in feature.rows]
         owned = [kind for kind in kinds if kind.is_owned]
         prefixes = tuple(kind.pattern.partition("{")[0].encode() for kind in owned)
@@ -210,11 +212,16 @@ class Recovery:
         await Migrations(draft).start_over()
         await convert_old_data(features)
         found = list(closure.consequences)
-        for feature, row in _owned_rows(features, rows):
+        repairs = [
+            (row.decode(errors="replace"), partial(feature.repair_restored, row))
+            for feature, row in _owned_rows(features, rows)
+        ]
+        for owner in sorted(self._owners):
+            repairs += [(owner, partial(each.repair_after_loss, owner)) for each in features]
+        for name, repair in repairs:
             try:
-                await feature.repair_restored(row)
+                await repair()
             except PennCloudError as error:
-                name = row.decode(errors="replace")
                 found.append(
                     Consequence("unknown", "row", name, f"{name} is inconsistent: {error}")
                 )
