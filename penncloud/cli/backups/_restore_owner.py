@@ -103,7 +103,14 @@ def restore_owner(
         parts.update(
             (
                 name,
-                Restoration(owner, day, partial(report, name), folder, arguments.replace, hashes),
+                Restoration(
+                    owner=owner,
+                    day=day,
+                    report=partial(report, name),
+                    folder=folder,
+                    replaces=arguments.replace,
+                    saved_hash=hashes,
+                ),
             )
             for name in _PARTS
             if not arguments.only or name in arguments.only

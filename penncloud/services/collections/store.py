@@ -268,7 +268,14 @@ class Collections:
             raise error
         index = [each.partition("\0") for each in await row.keys(INDEX.under(collection.id))]
         keys = tuple(key for key, _, name in index if name == entry.name)
-        header = Header("", entry.etag, entry.modified, logged.key, keys, {})
+        header = Header(
+            uid="",
+            etag=entry.etag,
+            modified=entry.modified,
+            sequence=logged.key,
+            keys=keys,
+            notes={},
+        )
         changed, operations = _apply(
             collection, [Delete(entry.name)], [(header, bytes(entry.size))], self.environment.now()
         )

@@ -40,7 +40,14 @@ class KnownItem(Stored, frozen=True):
 
     @classmethod
     def of(cls, item: DamagedItem, found_at: float) -> KnownItem:
-        return cls(item.owner, item.name, item.label, item.url, tuple(item.sources), found_at)
+        return cls(
+            owner=item.owner,
+            name=item.name,
+            label=item.label,
+            url=item.url,
+            sources=tuple(item.sources),
+            found_at=found_at,
+        )
 
 
 class State(Stored, frozen=True):

@@ -31,7 +31,13 @@ class ResumedImport(ChangesImport):
         # Pieces below this key are changes to `_base_tablet`.
         self._until = self.end_key
         self._base_tablet = TabletState(
-            begun.lo, begun.hi, 0, begun.version, begun.entry_epoch, 0, tables=begun.tables
+            lo=begun.lo,
+            hi=begun.hi,
+            checkpoint_no=0,
+            version=begun.version,
+            entry_epoch=begun.entry_epoch,
+            log_position=0,
+            tables=begun.tables,
         )
         try:
             check_space(store, header.size_bytes - self.finished_bytes)

@@ -298,8 +298,16 @@ class Salvage:
             lost = tail.lost_entries(damages, log_from)
         reason, losses = state.damaged or tail.damaged, []
         if not lost.is_empty:
-            keys = hash_key(state.lo), hash_key(state.hi)
-            loss = Loss("log", reason, number, *keys, lost.after, lost.until)
+            first, last = hash_key(state.lo), hash_key(state.hi)
+            loss = Loss(
+                kind="log",
+                reason=reason,
+                tablet=number,
+                first=first,
+                last=last,
+                after=lost.after,
+                until=lost.until,
+            )
             losses.append(evolve(loss, older_file=meta_path(state.meta) if state.meta else ""))
         try:
             read_blob(self._disk, state.meta)
@@ -335,7 +343,9 @@ class Salvage:
         memtable.apply(sorted(entries, key=attrgetter("version")))
         losses = [Loss("manifest", reason, UNKNOWN_TABLET, b"", ABOVE_ALL)]
         losses += [Loss("log", x.reason, UNKNOWN_TABLET, b"", ABOVE_ALL) for x in survey.damages]
-        state = TabletState(0, HASH_SPACE, 0, 0, 0, 0)
+        state = TabletState(
+            lo=0, hi=HASH_SPACE, checkpoint_no=0, version=0, entry_epoch=0, log_position=0
+        )
         tables = [self._table(number, None) for number in numbers]
         return SalvagedTablet(
             number=UNKNOWN_TABLET,
@@ -380,7 +390,16 @@ class Salvage:
                     value = self.values.read(slot.reference)
                 except TableDamaged as error:
                     damage = str(error)
-                yield SalvagedCell(*unpack(key), slot.version, value, size, is_certain, damage)
+                row, col = unpack(key)
+                yield SalvagedCell(
+                    row=row,
+                    col=col,
+                    version=slot.version,
+                    value=value,
+                    size_bytes=size,
+                    is_certain=is_certain,
+                    damage=damage,
+                )
 
     def get(self, row: bytes, col: bytes) -> SalvagedCell | None:
         return next(self.cells(*row_interval(row, col, col + b"\0")), None)
