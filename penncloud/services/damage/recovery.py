@@ -267,7 +267,12 @@ class Recovery:
     def _old_states(self) -> dict[int, TabletState]:
         if self._salvage.manifest is not None:
             return self._salvage.manifest.tablets
-        return {x.id: TabletState(x.lo, x.hi, 0, 0, x.epoch, 0) for x in self._assigned}
+        return {
+            x.id: TabletState(
+                lo=x.lo, hi=x.hi, checkpoint_no=0, version=0, entry_epoch=x.epoch, log_position=0
+            )
+            for x in self._assigned
+        }
 
 
 def _owned_rows(features: Sequence[Feature], rows: set[bytes]) -> Iterator[tuple[Feature, bytes]]:

@@ -108,7 +108,14 @@ def space_of(disks: Collection[ServerDisk], used_bytes: int, copies: int) -> Spa
         if capacity < _OPTIONAL_BELOW * earlier:
             capacity = earlier
             optional = tuple(disk.server for disk in disks if disk.joined > last)
-    return Space(used_bytes, capacity, replicated, copies, tuple(disks), optional)
+    return Space(
+        used_bytes=used_bytes,
+        capacity_bytes=capacity,
+        replicated_bytes=replicated,
+        copies=copies,
+        disks=tuple(disks),
+        optional=optional,
+    )
 
 
 def default_reserve_bytes(disk_bytes: int, working_bytes: int = 0) -> int:

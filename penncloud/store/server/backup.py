@@ -203,7 +203,14 @@ class BackupServer:
         if not call.reports_damage:
             raise CallFailed(DAMAGED, value.reason)
         lost = value.cell
-        cell = SnapshotCell(lost.row, lost.col, lost.version, lost.size, b"", lost.crc32c)
+        cell = SnapshotCell(
+            row=lost.row,
+            col=lost.col,
+            version=lost.version,
+            size=lost.size,
+            value=b"",
+            lost_crc32c=lost.crc32c,
+        )
         return SnapshotPage([cell], isinstance(call, ReadSnapshot))
 
     async def _execute(self, execute: Callable[[_Read], SnapshotPage], call: _Read) -> SnapshotPage:

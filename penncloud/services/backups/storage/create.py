@@ -144,7 +144,17 @@ async def create_backup(
         if checkpoint is None:
             repository.discard_checkpoint()
         name = repository.unused_name(environment.now())
-        blank = Manifest(name, environment.now(), cluster_id, [], 0, 0, "0", [], 0)
+        blank = Manifest(
+            name=name,
+            at=environment.now(),
+            cluster=cluster_id,
+            tablets=[],
+            cells=0,
+            bytes=0,
+            digest="0",
+            packs=[],
+            new_bytes=0,
+        )
         writer = repository.create(name)
         checkpoints = Checkpoints(
             environment, repository, writer, blank, checkpoint, is_full=is_full

@@ -254,12 +254,12 @@ class Staging:
 
     async def _new_file(self, original: Entry, content: BlobRef, folder_id: str) -> Entry:
         copy = Entry(
-            staged_id(original, folder_id),
-            original.name,
-            "file",
-            original.modified,
-            content.size,
-            content,
+            id=staged_id(original, folder_id),
+            name=original.name,
+            kind="file",
+            modified=original.modified,
+            size=content.size,
+            blob=content,
             folder=folder_id,
             checksum=original.checksum,
             has_versions=original.has_versions and self._keeps_history,
