@@ -60,6 +60,12 @@ class CalendarMailer(Protocol):
         if_unknown: the result for an address that only the old mail server knows, during split delivery.
         """
 
+    async def is_named_for(self, user: str, address: str) -> bool:
+        """Return whether a local address has a name of the user, or is an alias for only that user.
+
+        This also holds while the user gets no mail, for example during a deletion.
+        """
+
     async def other_addresses(self, user: str) -> list[str]:
         """Return the addresses of the accounts at other providers through which a user can send now."""
 

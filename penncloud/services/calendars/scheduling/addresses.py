@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from itertools import compress
 from typing import Final
 
 from attrs import frozen
@@ -125,6 +126,17 @@ class Addresses:
         local = [] if main in listed else sorted(filter(self.post.is_local, listed))
         routes = await self.routes(local[:MAX_LISTED], user, host, about=user)
         return [main, *(address for address, route in routes.items() if route.user == user)]
+
+    async def own_to_decline(self, user: str, content: CalendarObject) -> list[str]:
+        """Like `own`, also for a user who is being deleted, and whom no address leads to any more."""
+        own = await self.own(user, content)
+        listed = {address for event in content.components for address in attendees(event)}
+        if listed.intersection(own):
+            return own
+        local = sorted(x for x in listed if self.post.is_local(x) and not is_room_address(x))
+        local = local[:MAX_LISTED]
+        are_own = await gather_limited(AT_ONCE, (self.post.is_named_for(user, x) for x in local))
+        return [*own, *compress(local, are_own)]
 
     async def is_invited_as_member(
         self, address: str, content: CalendarObject, organizer: str

@@ -232,7 +232,11 @@ class Dispatch:
                         user, effect.stored, letter, message, token=token, actor=pending.actor
                     )
 
-        await gather_limited(AT_ONCE, (to_user(*each) for each in letter.users))
+        # Two deliveries to one user would take each other's copy for a foreign event.
+        addresses: dict[str, str] = {}
+        for address, user in letter.users:
+            addresses.setdefault(user, address)
+        await gather_limited(AT_ONCE, (to_user(x, user) for user, x in addresses.items()))
         for address, route in (await self._addresses.routes(sorted(taken), pending.actor)).items():
             if not route.is_hidden:  # The organizer may know who has that event.
                 problems[address] = tr("the calendar has another event with the same UID")

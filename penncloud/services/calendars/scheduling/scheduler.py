@@ -527,7 +527,10 @@ class Scheduling:
     ) -> list[Letter]:
         view, content = change.view, draft or old
         assert content is not None
-        own = await self.addresses.own(view.owner, old, draft)
+        if draft is None:
+            own = await self.addresses.own_to_decline(view.owner, content)
+        else:
+            own = await self.addresses.own(view.owner, old, draft)
         change.notes.pop(ALIASES, None)
         if aliases := own[1 : 1 + _MAX_ALIASES]:
             change.notes[ALIASES] = " ".join(aliases)

@@ -228,6 +228,18 @@ class LocalAddresses:
         """Return whether an alias has exactly this name, with any tag. Raises Unavailable."""
         return bool(await self._aliases.targets(Address(address.local.lower(), address.domain)))
 
+    async def is_named_for(self, user: str, address: Address) -> bool:
+        """Return whether an address has a name of the user, or is an alias for only that user.
+
+        Raises Unavailable.
+        """
+        name = without_tag(address.local.lower())
+        if name in self.renamed.all_names(user):
+            return True
+        targets = await self._aliases.targets(address)
+        targets = targets or await self._aliases.targets(Address(name, address.domain))
+        return targets == (user,)
+
     async def _resolve(self, name: str, domain: str) -> Destination:
         """Resolve the name of a user, group or alias.
 

@@ -73,6 +73,9 @@ class CalendarMail(CalendarMailer):
         targets = [*found.enabled, *found.outside, *found.old_addresses]
         return len(targets) == 1 and not found.groups
 
+    async def is_named_for(self, user: str, address: str) -> bool:
+        return await self._addresses.is_named_for(user, parse_address(address))
+
     async def other_addresses(self, user: str) -> list[str]:
         addresses = self._addresses
         return [
