@@ -5,6 +5,7 @@ from __future__ import annotations
 from penncloud.services.base.records import name_of
 from penncloud.services.identity.accounts import NameTaken, find_identity
 from penncloud.services.leaving.deletions import DeletionRefused
+from penncloud.services.mail.list_feature import ListsFeature
 from tests.renaming.case import RenamingCase
 
 
@@ -31,6 +32,18 @@ class ReleaseTests(RenamingCase):
         identity = self.run_now(find_identity(self.table, "meant"))
         self.assertEqual(name_of(identity), "meant")
         self.assertNotEqual(identity, "meant")
+
+    def test_a_subscription_stays_with_the_user(self):
+        self.run_now(self.groups.create("club", members=["ann"]))
+        self.run_now(self.groups.update("club", is_list=True))
+        lists = self.cloud.feature(ListsFeature)
+        roster = lists.subscriptions.roster(self.run_now(lists.subscriptions.open("club")))
+        self.run_now(roster.subscribe(self.address("meant+news")))
+        self.run_now(self.release("meant"))
+        self.rename("carl", "meant")
+        found = self.run_now(roster.find(self.address("bob")))
+        self.assertEqual(found and found.address, self.address("bob+news"))
+        self.assertIsNone(self.run_now(roster.find(self.address("meant"))))
 
     def test_the_first_and_the_current_name_stay(self):
         self.rename("bob", "rob")

@@ -17,6 +17,7 @@ Three methods remove data:
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping, Sequence
+from functools import partial
 from typing import Self
 
 from penncloud.platform.i18n import tr, trc
@@ -45,6 +46,7 @@ from penncloud.services.calendars.editing import Editor
 from penncloud.services.calendars.event_notes import EventAudiences, EventNotes
 from penncloud.services.calendars.given_access import GivenCalendars
 from penncloud.services.calendars.ical.alarms import REMIND
+from penncloud.services.calendars.invited_groups import tell_of_release
 from penncloud.services.calendars.leaving import (
     check_transfer,
     decline_inherited,
@@ -112,6 +114,7 @@ class CalendarsFeature(Feature):
         self.scheduling: Scheduling = Scheduling(
             common, self.calendars, common.offered(CalendarMailer)
         )
+        common.renaming.release_listeners.append(partial(tell_of_release, common, self.calendars))
         self._search = EventSearch(common, self.calendars)
         self._purging = CalendarPurging(common, self.calendars, self.scheduling.reception)
         self.alarms = AlarmsOfOthers(common, self.calendars)

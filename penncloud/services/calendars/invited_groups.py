@@ -1,16 +1,16 @@
-"""Finds the coming meetings to which a group is invited as a whole, and tells organizers of its deletion.
+"""Tells organizers when an invited address ends without a reply: that of a group, or a released username.
 
-Such a meeting lists the group's address, because its organizer may not see the members. Nothing indexes
-meetings by attendee, so they are found through the copies of some members.
+A meeting lists a group's address if its organizer may not see the members. Nothing indexes meetings by
+attendee, so they are found through the copies of some attendees.
 """
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from math import inf
 from typing import Final
 
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import account_name, tr
 from penncloud.services.base.notifications import Notification
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.notifications import ANSWER, problem_key
@@ -32,9 +32,17 @@ async def meetings_of_group(common: Common, calendars: Calendars, name: str) -> 
     group = await find_group(common.table, name)
     if group is None:
         return
+    members = (group.before_lock or group).members[:_MAX_MEMBERS]
+    async for item in _meetings_with(common, calendars, name, members):
+        yield item
+
+
+async def _meetings_with(
+    common: Common, calendars: Calendars, name: str, users: Sequence[str]
+) -> AsyncIterator[Item]:
     uids: set[str] = set()
-    for member in (group.before_lock or group).members[:_MAX_MEMBERS]:
-        for view in await calendars.owned_by(member):
+    for user in users:
+        for view in await calendars.owned_by(user):
             async for item in view.between(common.environment.now(), inf, kind="VEVENT"):
                 if item.notes.get(INVITED) != "cloud" or item.uid in uids:
                     continue
@@ -46,16 +54,32 @@ async def meetings_of_group(common: Common, calendars: Calendars, name: str) -> 
 async def tell_organizers(common: Common, calendars: Calendars, group: str) -> None:
     """Notify the organizers whose meetings no longer reach a deleted group. This can be repeated."""
     async for item in meetings_of_group(common, calendars, group):
-        address = organizer_of(item.content)
-        organizer = common.renamed.parse(address)
-        if await has_changed_hands(common.references, item, address):
-            continue
-        if await common.accounts.exists(organizer):
-            title = tr("The group {name} was deleted", name=group)
-            text = tr(
-                "Its members get no more updates of “{title}”.", title=title_of(item.content.main)
-            )
-            key = problem_key(etag_of(f"{group} {item.uid}".encode()), None)
-            await common.notifications.add(
-                organizer, Notification(key, ANSWER.name, title, text, "/calendar#top")
-            )
+        title = tr("The group {name} was deleted", name=group)
+        text = tr(
+            "Its members get no more updates of “{title}”.", title=title_of(item.content.main)
+        )
+        await _tell_organizer(common, item, group, title, text)
+
+
+async def tell_of_release(common: Common, calendars: Calendars, user: str, name: str) -> None:
+    """Notify the organizers who have invited a user under a released name. This can be repeated."""
+    async for item in _meetings_with(common, calendars, name, [user]):
+        title = tr("{user} no longer has the name {name}", user=account_name(user), name=name)
+        text = tr(
+            "{address} gets no more updates of “{title}”. Invite the right address.",
+            address=f"{name}@{common.cluster.domain}",
+            title=title_of(item.content.main),
+        )
+        await _tell_organizer(common, item, name, title, text)
+
+
+async def _tell_organizer(common: Common, item: Item, name: str, title: str, text: str) -> None:
+    address = organizer_of(item.content)
+    organizer = common.renamed.parse(address)
+    if await has_changed_hands(common.references, item, address):
+        return
+    if await common.accounts.exists(organizer):
+        key = problem_key(etag_of(f"{name} {item.uid}".encode()), None)
+        await common.notifications.add(
+            organizer, Notification(key, ANSWER.name, title, text, "/calendar#top")
+        )

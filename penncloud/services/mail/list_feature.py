@@ -64,6 +64,7 @@ class ListsFeature(Feature):
         self._mail = common.feature(MailFeature)
         self.subscriptions = Subscriptions(common)
         self._intake = Intake(common, self._mail.delivery, self.subscriptions)
+        common.renaming.release_listeners.append(self._give_up_name)
 
     async def manage(self, actor: Actor, name: str, label: str) -> ManagedList:
         """Open a list for a manager, whom `label` names in the audit log. Raises NoSuchList, NotAllowed."""
@@ -132,6 +133,11 @@ class ListsFeature(Feature):
         for group in await read_all_groups(self._table):
             roster = self.subscriptions.roster(MailingList(self._common, group))
             await roster.remove(f"{owner}@{self._common.cluster.domain}")
+
+    async def _give_up_name(self, user: str, name: str) -> None:
+        for group in await read_all_groups(self._table):
+            roster = self.subscriptions.roster(MailingList(self._common, group))
+            await roster.give_up_name(user, name)
 
     async def _delete_list(self, name: str) -> None:
         row = LIST_ROWS.open(self._table, name)

@@ -174,6 +174,17 @@ class Roster:
     async def remove(self, address: str) -> bool:
         return bool(await self._change([self.key(address)], lambda *_: None))
 
+    async def give_up_name(self, user: str, name: str) -> None:
+        """Keep a user subscribed who has subscribed under a name that is being released."""
+        bindings = await self._references.bind([user])
+
+        def change(_: str, old: Subscriber | None) -> Subscriber | None:
+            if old is None or name_in(old.address) != name:
+                return old
+            return replace(old, address=user + old.address[len(name) :], bindings=bindings)
+
+        await self._change([self.key(self._address_of(user))], change)
+
     async def follow_group(self) -> None:
         """Subscribe the group's current members, and remove its former members."""
         group = self._list.group
