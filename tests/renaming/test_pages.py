@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from penncloud.services.calendars.feature import CalendarsFeature
+from penncloud.services.calendars.ical.objects import CalendarObject
+from tests.services.calendars.invitations import vcalendar, vevent
 from tests.web.core.case import FrontendCase
 
 
@@ -35,6 +37,32 @@ class PageTests(FrontendCase):
         self.assertIn("owned by king", links.text)
         # A preview reads the links page by page, in the order of the keys.
         self.assertIn("public link", (await admin.get("/admin/deletions/king")).text)
+
+    async def test_what_exists_at_the_rename_shows_the_new_name(self):
+        cloud, ann = self.frontend.context.cloud, await self.log_in("ann")
+        await self.log_in("miller")
+        await cloud.people.update("miller", full_name="Robin Example")
+        await cloud.people.follow("miller")
+        await cloud.renaming.rename("admin", "miller", "quondam")
+        meeting = vevent(
+            "ORGANIZER:mailto:quondam@penncloud", "ATTENDEE:mailto:ann@penncloud", uid="talk"
+        )
+        calendar = await cloud.calendars.open("miller")
+        await calendar.put("talk.ics", CalendarObject(vcalendar(meeting).encode()))
+        copy = await (await cloud.calendars.open("ann")).find("talk")
+        await cloud.renaming.rename("admin", "miller", "king")
+        conversation = (await ann.get("/chat/with/king")).header("location")
+        for url, expected in (
+            (conversation, "<small>king</small>"),
+            ("/contacts?book=people", "/cards/king.vcf"),
+            ("/contacts/books/people/cards/king.vcf", "Robin Example"),
+            ("/contacts/books/people/cards/miller.vcf", "Robin Example"),
+            (f"/calendar/default/events/{copy.name}", "<small>king@penncloud</small>"),
+            (f"/calendar/default/duplicate/{copy.name}", "king@penncloud"),
+        ):
+            page = (await ann.get(url)).text
+            self.assertTrue(expected in page, url)
+            self.assertNotRegex(page, "quondam|>miller<|miller.vcf", url)
 
     async def test_a_refused_login_does_not_tell_the_old_name(self):
         await self.log_in("miller")

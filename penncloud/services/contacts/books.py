@@ -51,11 +51,12 @@ from penncloud.services.contacts.index import (
     put_of,
 )
 from penncloud.services.contacts.large_cards import read_fitting
-from penncloud.services.contacts.people_cards import PEOPLE_KEY, PeopleCards
+from penncloud.services.contacts.people_cards import PEOPLE_KEY, PeopleCards, renamed_card
 from penncloud.services.contacts.vcard import Line, read_card
 from penncloud.services.formats.collation import name_order
 from penncloud.services.formats.folding import fold
 from penncloud.services.identity.profiles import DIRECTORY_ROW
+from penncloud.services.identity.renamed_users import shown_name
 from penncloud.services.previews.renderer import Renderer
 from penncloud.store.table import SubOperation
 
@@ -350,6 +351,8 @@ def without_categories(properties: dict[str, str]) -> dict[str, str]:
 
 
 def contact_path(key: str, name: str) -> str:
+    if key == PEOPLE_KEY:
+        name = renamed_card(name, shown_name)
     return f"/contacts/books/{quote(key, safe='')}/cards/{quote(name, safe='')}"
 
 

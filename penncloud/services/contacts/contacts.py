@@ -43,6 +43,7 @@ from penncloud.services.contacts.index import (
     group_id,
     mail_key,
 )
+from penncloud.services.contacts.people_cards import PEOPLE_KEY, renamed_card
 from penncloud.services.contacts.regional import family_name_first, ordered_name
 from penncloud.services.contacts.trash import ContactBin
 from penncloud.services.contacts.vcard import Card, Line, read_card
@@ -92,6 +93,8 @@ class Contacts:
     async def get(self, user: str, key: str, name: str) -> Contact:
         """Return the contact with this name in an address book. Raises NoSuchContact."""
         book = await self._books.open(user, key)
+        if key == PEOPLE_KEY:
+            name = renamed_card(name, self._common.renamed.key)
         found, groups = await both(book.objects([name]), CardGroups.read(book))
         if not found or is_group(card := read_card(found[0].data)):
             raise NoSuchContact

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 import uuid
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from typing import Final, NamedTuple
 
 from penncloud.platform.environment import Environment
@@ -41,6 +41,11 @@ _SUFFIX: Final = ".vcf"
 _MAX_FOUND: Final = 200
 _VERSION: Final = "3.0"
 _READ_AT_ONCE: Final = 50
+
+
+def renamed_card(name: str, convert: Callable[[str], str]) -> str:
+    """Convert the user in a card's name, which has the key for apps, and the username in a page's URL."""
+    return convert(name.removesuffix(_SUFFIX)) + _SUFFIX if name.endswith(_SUFFIX) else name
 
 
 class _Copy(NamedTuple):

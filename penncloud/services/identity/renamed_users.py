@@ -25,7 +25,7 @@ _T = TypeVar("_T")
 
 
 def shown_name(key: str) -> str:
-    """Return the current username for a URL, where `RenamedUsers` is not at hand. See `current_username`."""
+    """Return the current username, where `RenamedUsers` is not at hand. See `current_username`."""
     return current_username.get()(key)
 
 
@@ -120,9 +120,13 @@ class RenamedUsers:
         return f"{self.username(key)}@{self._domains[0]}"
 
     def with_username(self, address: str) -> str:
-        """Return a mail address with the current username, if it is a local one that has an account's key."""
-        key, _, domain = address.rpartition("@")
-        return f"{self.username(key)}@{domain}" if domain in self._domains else address
+        """Return a mail address with the current username, if it is a local one with a name of an account."""
+        local, _, domain = address.rpartition("@")
+        name, plus, tag = local.partition("+")
+        key = self.key(name.lower())
+        if key not in self._accounts or domain.lower() not in self._domains:
+            return address
+        return f"{self.username(key)}{plus}{tag}@{domain}"
 
     def all_addresses(self, key: str) -> list[str]:
         """Return the addresses of all names of an account in all domains, the main one first."""

@@ -95,7 +95,7 @@ async def guests_of(context: WebContext, event: Component) -> list[Guest]:
     return [
         Guest(
             person=replace(people[name], full_name=people[name].full_name or full_name),
-            address=address,
+            address=context.cloud.renamed.with_username(address),
             answer=answer,
             tone=tone,
             problem=problem,

@@ -15,7 +15,7 @@ from penncloud.services.base.rights import Edit, NotAllowed
 from penncloud.services.calendars.editing import RoomTaken, dropped_overrides, planned_times
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.components import Component
-from penncloud.services.calendars.ical.fields import Alarm, BadEvent, EventFields
+from penncloud.services.calendars.ical.fields import Alarm, BadEvent, EventFields, written_address
 from penncloud.services.calendars.ical.links import attachments_of, with_meeting
 from penncloud.services.calendars.ical.locations import place_of
 from penncloud.services.calendars.ical.series import Occurrence
@@ -26,6 +26,7 @@ from penncloud.services.calendars.view import NoSuchObject, ObjectChanged
 from penncloud.services.collections.collections import DEFAULT, BadObject, NoSuchCollection
 from penncloud.services.identity.profiles import city_zones
 from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.services.identity.renamed_users import RenamedUsers
 from penncloud.store.table import Conflict
 from penncloud.web.calendars._attendees import (
     read_addresses,
@@ -108,10 +109,19 @@ def _read_form(request: WebRequest) -> tuple[Typed, Typed]:
     return (replace(opened, attendees="", optional="") if request.login.is_guest else opened), typed
 
 
-def _with_other_people(event: Component, own: Collection[str]) -> Component:
-    """Return a component whose attendees are an event's organizer and attendees, except the user."""
+def _with_other_people(event: Component, own: Collection[str], renamed: RenamedUsers) -> Component:
+    """Return a component whose attendees are an event's organizer and attendees, except the user.
+
+    Renamed users have their current addresses.
+    """
     people = {address_of(x): x for name in ("ORGANIZER", "ATTENDEE") for x in event.all(name)}
-    others = [x._replace(name="ATTENDEE") for address, x in people.items() if address not in own]
+    others = [
+        line._replace(
+            name="ATTENDEE", value=f"mailto:{renamed.with_username(written_address(line))}"
+        )
+        for address, line in people.items()
+        if address not in own
+    ]
     return Component("VEVENT", others)
 
 
@@ -161,7 +171,7 @@ class EventForm(Pages):
             typed = replace(typed, repetition=Repetition())
         if not login.is_guest:
             own = self._cloud.scheduling.addresses.personal(login.name)
-            source = _with_other_people(event.component, own)
+            source = _with_other_people(event.component, own, self._cloud.renamed)
             typed = with_attendees(typed, source, await rooms_by_address(self._context))
         return await self._page(request, typed, typed)
 

@@ -76,7 +76,7 @@ class CardPages(Pages):
         fields = contact.fields
         person = None
         if not contact.book.can_write:
-            person = await self._cloud.people.get(name.removesuffix(".vcf"))
+            person = await self._cloud.people.get(contact.name.removesuffix(".vcf"))
         return self._context.page(
             request,
             "contacts/card.html",

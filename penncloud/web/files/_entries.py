@@ -42,6 +42,7 @@ from penncloud.services.files.tree.entries import (
 from penncloud.services.files.tree.lookups import find_twins
 from penncloud.services.files.writing.locked_files import FileLocked
 from penncloud.services.formats.media_types import media_type
+from penncloud.services.identity.renamed_users import shown_name
 from penncloud.store.table import Unavailable
 from penncloud.web.core.application import json_response
 from penncloud.web.core.context import Pages
@@ -206,6 +207,7 @@ def describe(
         # Text, because numbers in JavaScript have 53 bits.
         "version": str(entry.version),
         "owner": entry.owner,
+        "owner_name": shown_name(entry.owner),
         "is_team_folder": entry.is_team_folder,
         "is_shared": is_shared,
         "is_starred": is_starred,
