@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from penncloud.services.calendars.ical.objects import CalendarObject
+from penncloud.services.calendars.ical.todo_details import assignees_of
 from penncloud.services.calendars.scheduling.participants import participants
 from tests.services.calendars.invitations import InvitationCase, vevent
 
@@ -75,3 +76,15 @@ class MeetingTests(InvitationCase):
         task = ["BEGIN:VTODO", *lines, "END:VTODO"]
         await self.put("ada", task, key=view.key)
         self.assertIn("assigned a task to you", "".join(await self.news("bob")))
+
+    async def test_a_deleted_assignee_keeps_the_last_username(self):
+        await self.cloud.groups.create("lab", members=["ada", "bob"])
+        await self.cloud.groups.update("lab", has_calendar=True)
+        [view] = [each for each in await self.cloud.calendars.of("ada") if each.is_of_group]
+        task = ["BEGIN:VTODO", "UID:t", f"ATTENDEE:mailto:{self.address('bob')}", "END:VTODO"]
+        await self.put("ada", task, key=view.key)
+        await self.rename("bob", "rob")
+        await self.cloud.deletions.start("bob", actor="admin", erase_now=True)
+        await self.cloud.deletions.complete("bob")
+        content = (await self.copy("ada", "t", view.key)).content
+        self.assertEqual(assignees_of(content, self.domain, str), ["rob (former member)"])

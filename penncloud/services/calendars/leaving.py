@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import AsyncGenerator, AsyncIterator, Callable
+from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import suppress
 from datetime import UTC
 from typing import Final
@@ -244,7 +244,7 @@ async def decline_inherited(
         async for item in view.of_kind("VEVENT", UTC):
             async with skipping(common.table, leaver, _label(view, item.name)):
                 if INVITED in item.notes and _is_coming(common, item):
-                    own = await addresses.own(leaver, item.content)
+                    own = await addresses.own_to_decline(leaver, item.content)
                     for target in of_new_owner:
                         await _record_decline(target, item, own)
 
@@ -328,16 +328,15 @@ async def end_assignments(common: Common, calendars: Calendars, user: str) -> No
                 async for item in view.of_kind("VTODO", UTC):
                     async with skipping(common.table, user, _label(view, item.name)):
                         if with_former_assignee(item.content, user, domain, key):
-                            await _end_assignment(view, item.name, user, domain, key)
+                            await _end_assignment(common, view, item.name, user)
 
 
 @retry_on_conflict
-async def _end_assignment(
-    view: CalendarView[Manage], name: str, user: str, domain: str, key: Callable[[str], str]
-) -> None:
+async def _end_assignment(common: Common, view: CalendarView[Manage], name: str, user: str) -> None:
+    domain, renamed = common.cluster.domain, common.renamed
     for stored in await view.stored().objects([name]):
         seen = CalendarObject(seen_by(stored.data, view.whose))
-        if task := with_former_assignee(seen, user, domain, key):
+        if task := with_former_assignee(seen, user, domain, renamed.key, renamed.username(user)):
             put = view.as_put(name, task, stored.notes, stored.data)
             await view.write([put], ignores_quota=True)
 

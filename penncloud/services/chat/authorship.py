@@ -47,6 +47,7 @@ from penncloud.services.formats.times import utc_time
 from penncloud.services.identity.accounts import NoSuchAccount, find_person_account, is_person_name
 from penncloud.services.identity.groups import is_same_owner
 from penncloud.services.identity.profiles import former_member
+from penncloud.services.identity.renamed_users import RenamedUsers
 from penncloud.services.identity.rows import is_guest
 from penncloud.store.table import PAGE_CELLS, Conflict, Table
 
@@ -84,6 +85,7 @@ class Authorship:
     _channels: Channels
     _lists: Lists
     _attachments: Attachments
+    _renamed: RenamedUsers
 
     async def messages_of(self, author: str) -> AsyncIterator[tuple[Channel, Message]]:
         async for access in self._channels_of(author):
@@ -111,13 +113,16 @@ class Authorship:
             channel = access.channel
             if successor:
                 await self._pass_on(access, user, successor)
-            await _rename_everywhere(row, user, successor)
+            await _rename_everywhere(row, user, successor or self._former(user))
             await forget_typists(self._table, channel.id)
             if user in channel.people:
                 await self._channels.release(by_people(channel.people), channel.id)
                 await self._leave_conversation(channel, user)
             elif channel.has_own_members:
                 await self._channels.drop_member(channel, user)
+
+    def _former(self, user: str) -> str:
+        return former_member(self._renamed.username(user))
 
     @retry_on_conflict
     async def _forget_in_trash(self, channel_id: str, user: str, successor: str) -> None:
@@ -127,11 +132,11 @@ class Authorship:
             return
         if successor:
             await self._lists.note_author(successor, channel_id)
-        await _rename_everywhere(row, user, successor)
+        await _rename_everywhere(row, user, successor or self._former(user))
         await forget_typists(self._table, channel_id)
         await drop_from_trashed(self._table, channel_id, user)
         if member:
-            trashed = replace(trashed, departed=(*trashed.departed, former_member(user)))
+            trashed = replace(trashed, departed=(*trashed.departed, self._former(user)))
         if user in trashed.channel.managers:
             managers = await present_managers(self._table, trashed.channel)
             trashed = replace(trashed, channel=replace(trashed.channel, managers=managers))
@@ -144,7 +149,7 @@ class Authorship:
             if not await self._lists.has_been_in(name, channel_id):
                 account = await find_person_account(self._table, name)
                 if account is None or account.created >= int(since):
-                    await _rename_everywhere(row, name, "")
+                    await _rename_everywhere(row, name, former_member(name))
 
     async def adopt_copy(self, channel_id: str, saved: Table) -> set[str]:
         """Replace the names of deleted accounts in a channel from a backup. Return the other names."""
@@ -154,7 +159,7 @@ class Authorship:
                 await self._lists.note_author(name, channel_id)
                 remaining.add(name)
             else:
-                await _rename_everywhere(row, name, "")
+                await _rename_everywhere(row, name, former_member(name))
         return remaining
 
     async def lacks_messages(self, saved: Authorship, author: str) -> bool:
@@ -189,7 +194,7 @@ class Authorship:
         info = await row.read(INFO)
         if info.value is None:
             return
-        people = tuple(former_member(x) if x == user else x for x in info.value.people)
+        people = tuple(self._former(x) if x == user else x for x in info.value.people)
         if all(each.endswith(former_member("")) for each in people):
             await self._attachments.delete_all(channel.id)
             await delete_row(row, last=INFO)
@@ -204,29 +209,27 @@ async def _people_in(row: Row) -> list[str]:
     return sorted(filter(is_person_name, names))
 
 
-async def _rename_everywhere(row: Row, user: str, successor: str) -> None:
+async def _rename_everywhere(row: Row, user: str, new: str) -> None:
     has_changed = False
     for pages in (row.pages(MESSAGES), row.pages(REPLIES)):
         async for page in pages:
             named = [each for each in page if _names(each.value, user)]
             for batch in chunks(named, _RENAMED_AT_ONCE):
-                await _rename(row, batch, user, successor)
+                await _rename(row, batch, user, new)
                 has_changed = True
     if has_changed:
         await row.mutate([CHANGES.append(ANY_CHANGES)])
     await row.delete_all(SENT.under(user))
 
 
-async def _rename(
-    row: Row, messages: Sequence[Record[Any, Message]], user: str, successor: str
-) -> None:
+async def _rename(row: Row, messages: Sequence[Record[Any, Message]], user: str, new: str) -> None:
     try:
         await row.mutate(
-            [step for x in messages for step in x.replace(_without(x.value, user, successor))]
+            [step for x in messages for step in x.replace(_without(x.value, user, new))]
         )
     except Conflict:
         for each in messages:
-            await row.update(each.column, lambda x: x and _without(x, user, successor))
+            await row.update(each.column, lambda x: x and _without(x, user, new))
 
 
 def _names(message: Message, user: str) -> bool:
@@ -235,9 +238,12 @@ def _names(message: Message, user: str) -> bool:
     return user in named or user in chain.from_iterable(message.reactions.values())
 
 
-def _without(message: Message, user: str, successor: str) -> Message:
+def _without(message: Message, user: str, new: str) -> Message:
+    """Replace a user in a message by `new`, which is a `former_member` or the user that a guest becomes."""
+    successor = new if is_person_name(new) else ""
+
     def renamed(name: str) -> str:
-        return (successor or former_member(name)) if name == user else name
+        return new if name == user else name
 
     def mentioned(names: tuple[str, ...]) -> tuple[str, ...]:
         if successor:

@@ -137,7 +137,9 @@ class ChatFeature(Feature):
         self.of_groups = GroupChannels(
             common.table, self.channels, self.lists, self.deletion, common.groups
         )
-        self._authorship = Authorship(common.table, self.channels, self.lists, self.attachments)
+        self._authorship = Authorship(
+            common.table, self.channels, self.lists, self.attachments, common.renamed
+        )
         self._trash = ChannelTrash(
             common=common,
             channels=self.channels,

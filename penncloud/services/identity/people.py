@@ -58,7 +58,15 @@ from penncloud.services.identity.profiles import (
     words_of,
 )
 from penncloud.services.identity.renamed_users import RenamedUsers
-from penncloud.services.identity.rows import GUEST, USER_ROWS, is_guest, read_group
+from penncloud.services.identity.rows import (
+    DELETION_ROW,
+    GUEST,
+    LAST_USERNAMES,
+    USER_ROWS,
+    LastUsername,
+    is_guest,
+    read_group,
+)
 from penncloud.store.table import SubOperation, Table, Unavailable
 
 FOLLOW_PROFILE: Final = JobKind(
@@ -144,11 +152,12 @@ class People:
     async def identify(self, identities: Iterable[Identity]) -> Persons:
         """Return the profiles for `Identity` values, like `get_many`.
 
-        A person whose name now has a new owner is returned as a `former_member`.
+        A person whose name now has a new owner is returned as a `former_member`. So is a renamed one
+        whose names were released, under the last username.
         """
         names = {each: name_of(each) for each in identities}
         present = await self.get_many(names.values(), marks_deleted=True)
-        found = Persons()
+        found, gone = Persons(), set()
         for identity, name in names.items():
             person = present[name]
             # Only a successor has a tag.
@@ -156,7 +165,22 @@ class People:
                 person.tag and person.name == name and identity_of(name, person.tag) != identity
             )
             found[identity] = Person(former_member(name)) if is_replaced else person
+            # Until its release, a deleted account still has its names.
+            if is_replaced or (
+                isinstance(person, DeletedPerson) and self._renamed.username(name) == name
+            ):
+                gone.add(name)
+        for name, last in await self.last_usernames(gone):
+            if (identity := identity_of(name, last.tag)) in names:
+                found[identity] = Person(former_member(last.username))
         return found
+
+    async def last_usernames(self, names: Iterable[str]) -> list[tuple[str, LastUsername]]:
+        """Return the deleted accounts that had one of these keys and were renamed, each with its key."""
+        keys = sorted(filter(is_valid_name, names))
+        row = DELETION_ROW.open(self._table)
+        found = await row.get_many([LAST_USERNAMES[each] for each in keys]) if keys else []
+        return [(key, each) for key, known in zip(keys, found, strict=True) for each in known or ()]
 
     async def photo(self, name: str, *, is_large: bool) -> StoredPhoto | None:
         """Return a user's photo, or None. The name can be any string."""

@@ -39,7 +39,14 @@ from penncloud.services.identity.cloud_settings import (
 )
 from penncloud.services.identity.people import People
 from penncloud.services.identity.renamed_users import AccountNames
-from penncloud.services.identity.rows import USER_INDEX_ROW, USER_NAMES, find_name
+from penncloud.services.identity.rows import (
+    DELETION_ROW,
+    LAST_USERNAMES,
+    USER_INDEX_ROW,
+    USER_NAMES,
+    LastUsername,
+    find_name,
+)
 from penncloud.services.identity.user_names import user_name
 from penncloud.store.table import Table
 
@@ -49,6 +56,7 @@ FOLLOW_RENAME: Final = JobKind(
 # Every server keeps all of these names in memory, and reads them with the settings.
 MAX_LATER_NAMES: Final = 2000
 MAX_LATER_NAMES_PER_ACCOUNT: Final = 10
+_MAX_LAST_USERNAMES: Final = 50
 
 
 class TooManyNames(PennCloudError):
@@ -129,6 +137,18 @@ class Renaming:
             if (await self._people.get(key)).username == username:
                 return
             await self._people.set_username(key, username)
+
+    async def remember_username(self, key: str) -> None:
+        """Keep the username of an account that is about to be erased, for what it leaves behind."""
+        username = (await self._settings.read_renamed()).username(key)
+        if username == key or (account := await self._accounts.get(key)) is None:
+            return
+        last = LastUsername(account.tag, account.created, username)
+
+        def add(known: tuple[LastUsername, ...] | None) -> tuple[LastUsername, ...]:
+            return tuple(dict.fromkeys((*(known or ()), last)))[-_MAX_LAST_USERNAMES:]
+
+        await DELETION_ROW.open(self._table).update(LAST_USERNAMES[key], add)
 
     async def release(self, key: str) -> None:
         """Free the later names of a deleted account."""

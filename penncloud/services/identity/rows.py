@@ -304,6 +304,22 @@ TAGS: Final = DELETION_ROW.columns(
     "tells the next owner of a released name from the earlier ones",
     key=digest(32),
 )
+
+
+class LastUsername(Stored, frozen=True):
+    """The username that a renamed account had when it was deleted. `tag` and `created` are the account's."""
+
+    tag: str
+    created: float
+    username: str
+
+
+LAST_USERNAMES: Final = DELETION_ROW.columns(
+    "last-usernames/NAME",
+    json_of(tuple[LastUsername, ...]),
+    "how the deleted accounts that were created with this name and then renamed are shown",
+    key=digest(32),
+)
 ADMINISTRATOR_DELETED: Final = DELETION_ROW.column(
     "administrator-deleted", MARK, "the first administrator is not created again"
 )

@@ -644,6 +644,7 @@ class Deletions:
                     await announce_transfer(self._common, deletion)
                 await self._store(replace(deletion, stage="deleting"))
             case "deleting":
+                await self._common.renaming.remember_username(name)
                 # The features that follow `IdentityFeature` need the account until they have succeeded.
                 later = features.index(self._common.feature(IdentityFeature)) + 1
                 await _in_each(reversed(features[later:]), lambda feature: feature.delete(name))

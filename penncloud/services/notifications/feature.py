@@ -54,7 +54,7 @@ class NotificationsFeature(Feature):
     async def delete(self, owner: str) -> None:
         await super().delete(owner)
         if not await group_version(self._table, owner):  # A group is no actor.
-            await self._rename_actor(owner, former_member(owner))
+            await self._rename_actor(owner, former_member(self._common.renamed.username(owner)))
 
     async def promote_guest(self, guest: str, user: str) -> None:
         await super().delete(guest)

@@ -235,6 +235,16 @@ class ChannelTests(ChatCase):
         self.assertEqual(message.author, "anna (former member)")
         self.assertTrue(self.do(self.open("berta", "lab").may_manage()))
 
+    def test_a_deleted_user_keeps_the_last_username(self):
+        direct = self.do(self.channels.direct("anna", ["berta"])).channel
+        self.say("psst", channel=direct.id)
+        self.do(self.cloud.renaming.rename("admin", "anna", "nina"))
+        self.do(self.cloud.deletions.start("anna", actor="admin", erase_now=True))
+        self.do(self.cloud.deletions.complete("anna"))
+        (message,) = self.do(latest(self.cloud, direct.id))
+        self.assertEqual(message.author, "nina (former member)")
+        self.assertIn("nina (former member)", self.open("berta", direct.id).channel.people)
+
 
 class GroupTests(ChatCase):
     def add_team(self):

@@ -68,21 +68,25 @@ def set_assignee(task: Component, attendee: Property | None, domain: str) -> Non
 
 
 def with_former_assignee(
-    content: CalendarObject, user: str, domain: str, key: Callable[[str], str]
+    content: CalendarObject, user: str, domain: str, key: Callable[[str], str], username: str = ""
 ) -> CalendarObject | None:
-    """Return the task with the user marked as a former member, or None if they are not assigned."""
+    """Return the task with the user marked as a former member, or None if they are not assigned.
+
+    A `username` replaces the name under which the user was assigned.
+    """
 
     def is_theirs(line: Property) -> bool:
         return line.name == "ATTENDEE" and _name_in(line, domain, key) == user
+
+    def marked(line: Property) -> Property:
+        value = f"mailto:{username}@{domain}" if username else line.value
+        return line._replace(value=value).with_parameters(x_penncloud_former="TRUE")
 
     if not any(is_theirs(line) for task in content.components for line in task.properties):
         return None
     calendar = content.calendar.copy()
     for task in calendar.named("VTODO"):
-        task.properties = [
-            x.with_parameters(x_penncloud_former="TRUE") if is_theirs(x) else x
-            for x in task.properties
-        ]
+        task.properties = [marked(x) if is_theirs(x) else x for x in task.properties]
     return CalendarObject(calendar.encode())
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import unicodedata
+from collections.abc import Collection
 from functools import partial
 from typing import Annotated, Final
 
@@ -87,6 +88,7 @@ class CommentRoutes(Pages):
         since = request.query.integer("since", 0, 0, 2**53)
         listing = await self._cloud.documents.threads(document, since, me)
         listing = listing._replace(threads=await with_successors(self._cloud, listing.threads))
+        people = await self._people(listing.threads, with_photos=not me.is_guest)
         render = partial(
             self._context.part,
             "files/document-comments-thread.html",
@@ -94,7 +96,8 @@ class CommentRoutes(Pages):
             base_of=base_of,
             can_edit=document.can_edit,
             may_delete=partial(may_delete, me, document.address.owner),
-            people=await self._people(listing.threads, with_photos=not me.is_guest),
+            people=people,
+            last_usernames=await self._last_usernames(listing.threads, people),
             split_mentions=MENTION.split,
             guests=await self._cloud.people.get_many(_named_guests(listing.threads)),
         )
@@ -214,6 +217,15 @@ class CommentRoutes(Pages):
             each: profiles[each.name] if with_photos else replace(profiles[each.name], photo="")
             for each in await present_users(self._cloud.table, names)
         }
+
+    async def _last_usernames(
+        self, threads: list[Thread], present: Collection[Author]
+    ) -> dict[Author, str]:
+        """Return the usernames of the deleted authors who had been renamed."""
+        authors = (x.author for each in threads for x in each.events)
+        gone = {each.name for each in authors if not (each.is_guest or each in present)}
+        found = await self._cloud.people.last_usernames(gone)
+        return {Author(name, str(last.created)): last.username for name, last in found}
 
 
 def _authors(threads: list[Thread]) -> set[str]:

@@ -83,6 +83,13 @@ class ThreadTests(CommentCase):
         self.write("ann", "reply", "r")
         self.assertEqual(self.news("bob"), [])
 
+    def test_a_deleted_author_keeps_the_last_username(self):
+        self.write("bob", "mine")
+        self.do(self.cloud.renaming.rename("ann", "bob", "rob"))
+        self.do(self.cloud.deletions.start("bob", actor="ann", erase_now=True))
+        self.run_jobs_after(3600)
+        self.assertIn("<bdi>rob</bdi> (former member)", self.ask("ann").json["threads"][0]["html"])
+
     def test_guests_edit_their_own_and_learn_no_names(self):
         token = self.link(can_edit=True)
         self.assertEqual(self.write((token, "a"), "@eve"), {"without_access": []})
