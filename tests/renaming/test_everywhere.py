@@ -22,8 +22,10 @@ _TYPED_NAME = re.compile(r"(?<!:)\b(?:colleague|newcomer)\b|(?<=[/=])owner\b|\bo
 _SHOWN_NAME = re.compile(
     r"(?<![\w/:-])(?:colleague|newcomer|owner(?=@))\b|(?<=:)(?<!\"kind\":)\"owner\""
 )
-# A preview tells what happens to the old address too. The ids of the world's meetings are usernames.
-_RIGHT_IN_PREVIEW = re.compile(r'(?:Mail to |"kind":"(?:address|meeting)","subject":")\w+')
+# A preview also covers the old address and login. The ids of the world's meetings are usernames.
+_RIGHT_IN_PREVIEW = re.compile(
+    r'(?:Mail to |"kind":"(?:address|meeting)","subject":")\w+|\w+ still logs in'
+)
 _LABEL = re.compile(r'\b(?:aria-label|placeholder|title)="([^"]*)"')
 _MARKUP = re.compile(r"<(script|style|template)\b.*?</\1>|<[^>]*>", re.DOTALL)
 
