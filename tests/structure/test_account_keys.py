@@ -6,8 +6,14 @@ These rules go by the names of values. `tests/renaming/test_old_names.py` finds 
 import ast
 import re
 from pathlib import Path
+from typing import get_args, get_type_hints
 
+import msgspec
 from twisted.trial.unittest import SynchronousTestCase
+
+from penncloud.services.identity.renamed_users import key_fields
+from tests.rights.attempts import world
+from tests.rights.servers import Servers
 
 _ROOT = Path(__file__).resolve().parents[2] / "penncloud"
 _KEY_WORDS = (
@@ -87,6 +93,17 @@ def untyped_fields(source):
     ]
 
 
+def _add_classes(annotation, found):
+    """Collect the structs and `attrs` classes in a type, and in their fields."""
+    for each in get_args(annotation):
+        _add_classes(each, found)
+    has_fields = hasattr(annotation, "__struct_fields__") or hasattr(annotation, "__attrs_attrs__")
+    if isinstance(annotation, type) and has_fields and annotation not in found:
+        found.add(annotation)
+        for each in get_type_hints(annotation).values():
+            _add_classes(each, found)
+
+
 def _found(check, *patterns):
     paths = {path for pattern in patterns for path in _ROOT.glob(pattern)}
     return {f"{x.relative_to(_ROOT)} {each}" for x in paths for each in check(x.read_text())}
@@ -99,6 +116,22 @@ class AccountKeyTests(SynchronousTestCase):
         found |= _found(untyped_fields, *_RESPONSE_FILES)
         self.assertEqual(sorted(found - NO_KEYS), [], _HOW_TO_TYPE)
         self.assertEqual(sorted(NO_KEYS - found), [], "remove them from NO_KEYS")
+
+    def test_all_that_the_api_returns_has_typed_keys(self):
+        endpoints = Servers(world().present).context.endpoints
+        self.assertGreater(len(endpoints), 200)
+        returned = set()
+        for each in endpoints:
+            _add_classes(each.response_type, returned)
+        found = {
+            f"{each.__name__}.{name}"
+            for each in returned
+            for name, annotation in get_type_hints(each).items()
+            if _KEY.fullmatch(name)
+            and re.search(r"\bstr\b", str(annotation))
+            and not (issubclass(each, msgspec.Struct) and name in key_fields(each))
+        }
+        self.assertEqual(found, set())
 
     def test_the_rule_for_messages(self):
         source = 'tr("", name=view.owner, user=name, owner=account_name(owner), folder=folder.name)'

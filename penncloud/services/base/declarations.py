@@ -40,7 +40,7 @@ from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.base.notifications import Source
 from penncloud.services.base.parts import Part
-from penncloud.services.base.records import USED, WHOLE_ROW, Row, RowKind, Span
+from penncloud.services.base.records import USED, WHOLE_ROW, AccountKey, Row, RowKind, Span
 from penncloud.services.base.references import ReferenceFinder
 from penncloud.services.base.restoration import Restoration, lacks_cells
 from penncloud.services.base.revocable import Revocable
@@ -149,14 +149,13 @@ class Inheritance:
     deleted: tuple[str, ...] = ()
 
 
-@frozen
-class GuestItem:
+class GuestItem(msgspec.Struct, frozen=True):
     """An item that a guest can open at `path`. `icon` is an icon name, and `owner` a user or group."""
 
     title: str
     path: str
     icon: str
-    owner: str = ""
+    owner: AccountKey = ""
 
 
 class Feature:
