@@ -285,7 +285,7 @@ def _start(arguments: argparse.Namespace, layout: Layout, setup: SavedSetup) -> 
         _penncloud("down", data)
         print(f"The cloud is restored. {container.HOW_TO_START}")
         return
-    print(*(line for line in output.splitlines() if line.startswith("PennCloud is ready")))
+    print(output, end="")
     quoted = shlex.quote(str(layout.root))
     if is_loopback(host):
         print(

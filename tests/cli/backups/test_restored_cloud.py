@@ -5,14 +5,18 @@ import io
 import json
 import smtplib
 import socket
+from argparse import Namespace
 from pathlib import Path
 
 from msgspec.structs import replace
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.cli.backups import _restore_new
 from penncloud.cli.backups._restore_new import choose_domains
 from penncloud.cli.backups._writers import SERVING_WAIT_S, Pause, wait_until_serving
+from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.data_directory.saved_setup import SavedSetup
 from penncloud.services.backups.storage.repository import Repository
 from penncloud.store.client.directory import NodeInfo
 from penncloud.store.table import Unavailable
@@ -30,6 +34,18 @@ def received_for(address):
     return (
         f"Received: from a ([::1])\r\n\tby b (PennCloud) with SMTP id 1\r\n\tfor <{address}>;\r\n"
     )
+
+
+class StartTests(SynchronousTestCase):
+    def test_whatever_the_start_reports_is_shown(self):
+        report = "Only a part of the cloud works at http://localhost:8080/"
+        layout = Layout(Path(self.mktemp()))
+        layout.restoring.mkdir(parents=True)
+        self.patch(_restore_new, "_penncloud", lambda *_, advice: f"{report}\n")
+        arguments = Namespace(host="127.0.0.1", advertise="", set=None)
+        with contextlib.redirect_stdout(io.StringIO()) as output:
+            _restore_new._start(arguments, layout, SavedSetup())
+        self.assertIn(report, output.getvalue())
 
 
 class DomainTests(BackupTestCase):
