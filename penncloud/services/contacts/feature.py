@@ -56,6 +56,7 @@ from penncloud.services.contacts.trash import ContactBin
 from penncloud.services.contacts.vcard import read_card
 from penncloud.services.cooperation import BirthdayCalendar
 from penncloud.services.formats.ledger import Ledger
+from penncloud.services.identity.renamed_users import shown_name
 
 CONTACT: Final = ResultKind("contact", tr("Contacts"), "account", page="/contacts")
 _KEPT_BYTES: Final = 4 * 1024 * 1024
@@ -153,7 +154,8 @@ class ContactsFeature(Feature):
                 key = etag_of(f"{owner}/{book.collection.id}".encode())[:16]
                 with speaking(await self._locales.of(new_owner)):
                     title = translate(book.shown_title)
-                title = f"{title[: MAX_TITLE_CHARS - len(owner) - 3]} ({owner})"
+                suffix = f" ({shown_name(owner)})"
+                title = title[: MAX_TITLE_CHARS - len(suffix)] + suffix
                 try:
                     target = await self.books.create(
                         new_owner, key, title=title, source=book.collection

@@ -28,6 +28,7 @@ from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.records import MARK, TEXT, Layout, Span, json_of
 from penncloud.services.base.rights import Edit, Manage
 from penncloud.services.identity.quotas import add_to_used
+from penncloud.services.identity.renamed_users import shown_name
 from penncloud.services.mail.mailbox.apart import KEYWORDS, MUTED
 from penncloud.services.mail.mailbox.cells import (
     DELETED,
@@ -167,7 +168,8 @@ class MailTransfer:
         return size_bytes
 
     def _new_root(self, present: Sequence[Folder]) -> str:
-        return unused_name(self._leaver.name, {each.name.casefold() for each in present})
+        taken = {each.name.casefold() for each in present}
+        return unused_name(shown_name(self._leaver.name), taken)
 
     @retry_on_conflict
     async def _root(self) -> str:

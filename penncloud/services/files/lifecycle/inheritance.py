@@ -67,6 +67,7 @@ from penncloud.services.files.tree.rows import FILE_ROWS
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.quotas import add_to_used
+from penncloud.services.identity.renamed_users import shown_name
 from penncloud.store.table import (
     Conflict,
     PutCell,
@@ -354,7 +355,7 @@ class _Copy:
         if await find_group(self._target.table, self._target.user):
             await _check_not_shared(self._target, self._source.user)
             parent = await ensure_team_folder(self._target)
-        name = owner = self._source.user
+        name = owner = shown_name(self._source.user)
         numbers = itertools.count(2)
         while await self._target.find_in_any_case(parent.id, name) is not None:
             name = f"{owner} ({next(numbers)})"
