@@ -1,11 +1,14 @@
 """A real cloud keeps the contents of files on a second disk."""
 
+import os
 import random
 import shutil
 from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.store.lsm.content_directory import is_moving
+from penncloud.store.lsm.content_move import ContentMove
 from tests.processes.cluster import RunningCluster
 from tests.processes.user import User
 from tests.tiers import second_tier
@@ -63,6 +66,9 @@ class ContentDirTests(SynchronousTestCase):
         self.start(f"--set=storage.content_dir={self.big}")
         self.assert_only_in(self.big)
         self.cluster.stop()
+        ContentMove(self.data / "storage-1", None).begin("storage-1", os.urandom)
+        self.cluster.penncloud("contents", "cancel")
+        self.assertFalse(is_moving(self.data / "storage-1"))
         self.cluster.penncloud("contents", "move", "--back")
         self.assertEqual(list(self.big.iterdir()), [])
         self.assertNotIn(

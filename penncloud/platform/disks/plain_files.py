@@ -6,6 +6,7 @@ import errno
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from functools import lru_cache
 from pathlib import Path
 from typing import Final
 
@@ -16,12 +17,20 @@ from penncloud.platform.errors import ConfigurationError, DiskError, DiskFull
 NO_SPACE: Final = frozenset({errno.ENOSPC, errno.EDQUOT})
 # Data is written and synced in pieces of this size. This limits memory, and delays of other syncs.
 _SYNC_BYTES: Final = 1024 * 1024
+# The size of the largest value in the store.
+_READ_BYTES: Final = 1024 * 1024
 
 
 def _disk_error(path: str, error: OSError) -> DiskError:
     if error.errno in NO_SPACE:
         return DiskFull(f"{path}: no space left")
     return DiskError(f"{path}: {error.strerror}")
+
+
+@lru_cache(maxsize=1)
+def _read_buffer(size: int) -> memoryview:
+    """Return memory for the reactor thread's reads. Getting it anew would cost more than the read."""
+    return memoryview(bytearray(size))
 
 
 class PlainReadFile:
@@ -39,7 +48,7 @@ class PlainReadFile:
             raise DiskError(f"{self._path}: cannot read: {error.strerror}") from error
 
     def pread_cached(self, offset: int, size: int) -> bytes | None:
-        buffer = bytearray(size)
+        buffer = _read_buffer(max(size, _READ_BYTES))[:size]
         try:
             found = os.preadv(self._fd, [buffer], offset, os.RWF_NOWAIT)
         except OSError:  # Also on file systems that cannot tell what is cached.
