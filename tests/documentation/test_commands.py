@@ -55,6 +55,9 @@ EXECUTED_BY = {
     r"(penncloud )?backup-plan start-over": "tests.cli.backups.test_new_key.StartOverTests",
     r"\S+ -m tests\.visibility .*": "tests.visibility.test_seeds.LongTests",
     r"penncloud damage .*": "tests.processes.test_damaged_photo.DamagedPhotoTests",
+    r"(sudo )?penncloud (contents .*|up --set storage\.content_dir=\S+)": (
+        "tests.processes.test_content_dir.ContentDirTests"
+    ),
     r"penncloud recover.*": "tests.cli.backups.test_recover.RecoverTests",
     r"penncloud purge": "tests.processes.test_purge.PurgeTests",
     r"CELLS=.*|curl .*\$CELLS.*": "tests.web.files.documents.test_cells.CellTests",
