@@ -1,9 +1,11 @@
 """After a rollback, the previous release reads and continues a target that this one has written."""
 
 import sys
+from unittest import mock
 
 from twisted.internet.defer import Deferred
 
+from penncloud.services.backups.storage import checkpoints
 from penncloud.services.backups.storage.create import create_backup
 from penncloud.services.backups.storage.pruning import prune
 from tests.packaging.builds import run
@@ -54,7 +56,9 @@ class RollbackTests(TargetTestCase):
 
     def test_pruned_target_with_an_unfinished_backup(self):
         self.write(range(100))
-        first = self.save()
+        # Smaller packs would often be wholly unneeded.
+        with mock.patch.object(checkpoints, "MIN_INTERVAL_BYTES", 100_000):
+            first = self.save()
         for number in range(70):
             self.run_now(self.table.delete(b"row%d" % number, b"col"))
         self.write([100])

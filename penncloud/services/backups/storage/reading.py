@@ -47,10 +47,12 @@ class UnlockedFiles:
 
     def _check_manifests(self) -> None:
         # A target without any backup is probably not mounted.
-        if self._is_locked or not self._files.sizes("backups"):
+        if self._is_locked or not (stored := self._files.sizes("backups")):
             return
         for name, digest in self._manifests.items():
-            if sha256(read_file(self._files, name) or b"").digest() != digest:
+            text = read_file(self._files, name)
+            is_replaced = text is not None and sha256(text).digest() != digest
+            if is_replaced or name not in stored:
                 raise BackupPruned(
                     tr(
                         "{path} was pruned while it was being read. Run the command again",
