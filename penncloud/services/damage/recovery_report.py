@@ -122,6 +122,6 @@ def _describe_rows(
             others.add(label)
     for owner, labels in sorted(owned.items()):
         yield owner, ", ".join(sorted(labels))
-    # Their rows have random names, so nothing shows that one is missing.
-    unknown = "public links, channels and forms from that period"
+    # If all their rows are lost, nothing shows that one of these is missing.
+    unknown = "whole accounts, public links, channels and forms from that period"
     yield "", "; ".join(filter(None, [", ".join(sorted(others)), unknown]))

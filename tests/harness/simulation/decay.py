@@ -96,6 +96,8 @@ class DecayRun:
         self._table = self._access.table
         self._model: dict[_Name, bytes] = {}
         self._history: dict[_Name, set[bytes | None]] = defaultdict(lambda: {None})
+        # A value of each write that has one in the log, in order.
+        self._small_values: list[bytes] = []
         # The one for recoveries, and the one that only shows that backups work.
         self._repositories = [Repository(directory / name, None) for name in ("used", "unused")]
         for each in self._repositories:
@@ -172,6 +174,8 @@ class DecayRun:
                 await self._table.mutate(row, operations, deadline_s=60)
                 for column, value in changes.items():
                     self._set((row, column), value)
+                small = [x for x in changes.values() if x and len(x) < _LARGE_BYTES]
+                self._small_values += small[:1]
 
         self._wait(write)
 
@@ -251,10 +255,15 @@ class DecayRun:
         sizes = [disk.written_bytes(path) for path in paths]
         if not any(sizes):
             return
-        chosen = rng.choices(paths, sizes)
+        chosen = rng.choices(paths, sizes) + [MANIFEST] * (kind == "both manifests")
+        places = [(path, rng.randrange(disk.written_bytes(path))) for path in chosen]
+        # Most of the log is in tables already, so a random place would seldom lose anything.
+        if kind == "log" and rng.random() < 0.75:
+            value = self._small_values[-3]
+            logs = [path for path in disk.files_with(value) if path in paths]
+            places = [(path, disk.read(path).index(value)) for path in logs] or places
         host.is_corrupted = True
-        for path in chosen + [MANIFEST] * (kind == "both manifests"):
-            offset = rng.randrange(disk.written_bytes(path))
+        for path, offset in places:
             disk.damage(path, how, offset)
             self._what += f" ({path} at {offset} of {host.name}, {when})"
         self._world.run(3)
@@ -276,13 +285,19 @@ class DecayRun:
             unlisted = failed - {(cell.row, cell.col) for cell in damage.cells}
             self._check(damage.ranges or not unlisted, f"nothing reports {sorted(unlisted)}")
             must_recover = bool(damage.ranges)
-        if must_recover:
-            self._recover(host, is_backup_complete)
+        named = self._recover(host, is_backup_complete) if must_recover else set()
         self._scrub()
         failed, damage = self._read(), self._listed_damage()
         self._check(not damage.ranges, f"still damaged: {damage.ranges}")
         unlisted = failed - {(cell.row, cell.col) for cell in damage.cells}
         self._check(not unlisted, f"nothing reports {sorted(unlisted)}")
+        # A recovery can also bring back an older value that is unreadable.
+        for cell in damage.cells:
+            name = cell.row, cell.col
+            values = [x for x in self._history[name] if x and cell.matches(x)]
+            self._check(values, f"{name} never had its damaged value")
+            self._check(self._model.get(name) in values or cell.row in named, f"{name} is older")
+            self._set(name, values[0])
         if failed:
             self._maintain_with_damage(failed, is_backup_complete)
         self._replace_values(damage, is_backup_complete)
@@ -296,8 +311,8 @@ class DecayRun:
             self._back_up(self._repositories[0], may_lack, is_full=True)
         self._check(self._read() == damaged, "the maintenance has changed the damage")
 
-    def _recover(self, host: Host, is_backup_complete: bool) -> None:
-        """Do what `penncloud recover` does, and check its report."""
+    def _recover(self, host: Host, is_backup_complete: bool) -> set[bytes]:
+        """Do what `penncloud recover` does, check its report, and return the rows that it names."""
         if host.is_serving:
             self._stop(host)
         host.kill(power=False, back_in_s=0.1)
@@ -319,6 +334,9 @@ class DecayRun:
         self._world.run(3)
         found, failed = self._fetch()
         named = {_row_of(each.subject) for each in report if each.effect == "loss"}
+        # Nothing is left to name an owner whose rows are all lost.
+        if any("whole accounts" in each.text for each in report):
+            named |= set(map(_row_of, _OWNERS)) - {row for row, _ in {*found, *failed}}
         lost = self._differences(found, failed)
         self._check(not (lost and is_backup_complete), f"the backup had {sorted(lost)}")
         for name in lost:
@@ -326,6 +344,7 @@ class DecayRun:
             self._check(found.get(name) in self._history[name], f"{name} never had its value")
             self._set(name, found.get(name))
         self.outcomes["lost cells" if lost else "recovered"] += 1
+        return named
 
     def _replace_values(self, damage: Damage, is_backup_complete: bool) -> None:
         """Heal damaged values from the backup, and delete the others."""

@@ -43,6 +43,14 @@ class DecayTests(SynchronousTestCase):
         ]
         self.assertTrue(self.run_faults(faults, 1, has_backup=False)["lost cells"])
 
+    def test_a_gap_in_the_log_is_noticed(self) -> None:
+        faults = [("log", Decay.FLIP)] * 3
+        self.assertTrue(self.run_faults(faults, 1, has_backup=False)["lost cells"])
+
+    def test_a_backup_knows_the_deletions_of_a_lost_table(self) -> None:
+        faults = [("table", Decay.REMOVE)] * 2
+        self.assertTrue(self.run_faults(faults, 1, has_backup=True))
+
     def test_three_replicas(self) -> None:
         faults = [("table", Decay.TRUNCATE), ("log", Decay.REMOVE), ("values", Decay.UNREADABLE)]
         self.assertFalse(self.run_faults(faults, 3, has_backup=False))
