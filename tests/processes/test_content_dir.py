@@ -1,5 +1,6 @@
 """A real cloud keeps the contents of files on a second disk."""
 
+import json
 import os
 import random
 import shutil
@@ -10,6 +11,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.store.lsm.content_directory import is_moving
 from penncloud.store.lsm.content_move import ContentMove
 from tests.processes.cluster import RunningCluster
+from tests.processes.ports import free_base_port, port_options
 from tests.processes.user import User
 from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S
@@ -74,7 +76,7 @@ class ContentDirTests(SynchronousTestCase):
         self.assertNotIn(
             "content_dir =", self.cluster.layout.configuration("storage-1").read_text()
         )
-        self.cluster.start()
+        self.cluster.penncloud("up", "--detach")  # Without the first start's --set.
         self.assertTrue(self.ada.download("photo.jpg") == PHOTO)
 
     @second_tier
@@ -98,3 +100,33 @@ class ContentDirTests(SynchronousTestCase):
             "--replace",
         )
         self.assertTrue(self.ada.download("photo.jpg") == PHOTO)
+
+    @second_tier
+    def test_waits_for_the_finalization(self):
+        self.start()
+        version = json.dumps({"complete": 12, "scheduled": 12, "begun": 12})
+        self.cluster.penncloud("kv", "put", "migrations", "version", version)
+        move = ("contents", "move", str(self.big), "--same-disk")
+        self.assertIn("--finalize", self.refusal(*move))
+        self.cluster.stop()
+        self.assertIn("--finalize", self.refusal(*move))
+        self.assertEqual(list(self.big.iterdir()), [])
+
+    @second_tier
+    def test_extract_and_restore(self):
+        self.start(f"--set=storage.content_dir={self.big}")
+        backups, extracted = self.directory / "backups", self.directory / "extracted"
+        self.cluster.penncloud("backup", str(backups))
+        self.cluster.stop()
+        self.cluster.command(["extract", str(self.data), str(extracted)])
+        self.assertTrue([each.read_bytes() for each in extracted.rglob("photo.jpg")] == [PHOTO])
+
+        restored = RunningCluster(str(self.directory / "restored"))
+        self.addCleanup(restored.kill_all)
+        options = [f"--set=storage.content_dir={self.big}", *port_options(free_base_port())]
+        restored.penncloud("restore", str(backups), "--single", "--reopen=all", *options)
+        self.assertEqual(len(list(self.big.iterdir())), 2)
+        self.assert_only_in(self.big)
+        ada = User(restored.url, "ada", timeout_s=PATIENCE_S)
+        ada.log_in(PASSWORD)
+        self.assertTrue(ada.download("photo.jpg") == PHOTO)
