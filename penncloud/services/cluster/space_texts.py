@@ -33,7 +33,9 @@ def replica_limit(space: Space) -> str:
 
 def advice_for_full_cloud(space: Space | None) -> str:
     """Say how a cloud gets more space."""
-    if space is None or not _grows_with_a_machine(space):
+    if space is None:
+        return tr("delete files, or enlarge the disk")
+    if not _grows_with_a_machine(space):
         return tr(
             "delete files, enlarge the disk, or move file contents to a larger one with"
             " `penncloud contents move`; another machine would add no space"

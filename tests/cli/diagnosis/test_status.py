@@ -9,7 +9,7 @@ from penncloud.cli._command import format_json
 from penncloud.cli.diagnosis.status import as_document, as_text
 from penncloud.store.placement.capacity import space_of
 from tests.store.coordinator.views import THREE, view
-from tests.store.placement.test_capacity import GB, disks
+from tests.store.placement.disks import GB, disks
 
 
 class MachineTests(SynchronousTestCase):

@@ -12,7 +12,7 @@ from penncloud.services.health.reports import ServerReport
 from penncloud.services.health.space_findings import check_cloud, check_disks
 from penncloud.store.client.directory import ClusterView, NodeInfo
 from penncloud.store.placement.capacity import Space, space_of
-from tests.store.placement.test_capacity import GB, disks
+from tests.store.placement.disks import GB, disks
 
 
 def cloud(*sizes_gb: int, used_gb: int = 0) -> Space:

@@ -21,13 +21,7 @@ from penncloud.store.placement.planner import (
     plan,
 )
 from tests.long import IS_LONG
-
-GB = 10**9
-
-
-def disks(*sizes: int) -> list[ServerDisk]:
-    """Return empty disks of machines that have joined in this order."""
-    return [ServerDisk(f"s{n}", f"m{n}", size, joined=n) for n, size in enumerate(sizes, 1)]
+from tests.store.placement.disks import GB, disks
 
 
 def allowed(sizes: Sequence[int]) -> int:
