@@ -55,8 +55,8 @@ class SpaceTests(QuotaCase):
 
     async def test_versions_give_way_and_a_refusal_names_them(self) -> None:
         await self.limit(100_000)
-        for _ in range(3):
-            await self.put("a", bytes(30_000))
+        for number in range(3):
+            await self.put("a", bytes([number]) * 30_000)
             self.now += 100
         refused = await self.check(507, "PUT", f"{FILES}/b", bytes(80_000))
         self.assertIn("files 30 kB, previous versions 60 kB", refused.text)
