@@ -83,7 +83,7 @@ def _parser() -> argparse.ArgumentParser:
     add(
         "--wait",
         type=float,
-        default=1500,
+        default=2400,
         metavar="SECONDS",
         help="how long to wait for the space of deleted files (default: %(default)s)",
     )

@@ -32,5 +32,5 @@ def preadv(descriptor: int, buffers: list[bytearray], offset: int, flags: int = 
     return _preadv(descriptor, buffers, offset, flags)
 
 
-os.pread = pread  # type: ignore[assignment]
+os.pread = pread
 os.preadv = preadv  # type: ignore[assignment]
