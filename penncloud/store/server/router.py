@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from typing import Any, Final, TypeVar, cast
 
 from twisted.internet.defer import Deferred, fail, gatherResults
@@ -168,10 +168,9 @@ class RequestRouter:
     def _repeat(self, failure: Failure, execute: Callable[[], ReadResult]) -> Deferred[Reply]:
         failure.trap(NotCached)
         missing = cast(NotCached, failure.value)
-        repeated = Deferred.fromCoroutine(
-            self._context.engine.cached_reads.repeat(execute, missing)
-        )
-        return repeated.addErrback(_busy_if_overloaded)
+        repeating: Coroutine[Any, Any, Reply]
+        repeating = self._context.engine.cached_reads.repeat(execute, missing)
+        return Deferred.fromCoroutine(repeating).addErrback(_busy_if_overloaded)
 
     def mutate(self, mutation: Mutation, request_id: RequestId | None, respond: Respond) -> None:
         """Execute a mutation. `respond` is called once, with the reply."""
