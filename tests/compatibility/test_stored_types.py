@@ -34,6 +34,7 @@ HARMLESS: dict[str, str] = {
     "Settings.sign_up: is now required": "every release has written it, even if it is null",
     "Settings.default_quota_bytes: is now required": "likewise",
     "moved-documents: new row": "the previous release ignores it, and it has only ids and owners' names",
+    "damage: new row": "the previous release ignores it, and the next job `damage` drops what has gone since",
     "link-index * *: removed column": "its key is declared as one string, with the same bytes",
     **dict.fromkeys(
         (

@@ -152,6 +152,10 @@ EXECUTED_BY = {
         "tests.journeys.test_add_machine.AddMachineJourney"
     ),
     r"penncloud address (set \S+|show|remove)": "tests.processes.test_floating_address.MachineTests",
+    r"penncloud user (rename (.*hide-old-names|meant ada)|release meant|disable NAME --undo)": (
+        "tests.renaming.test_commands.RenamedUserTests"
+    ),
+    r"penncloud status --json": "tests.processes.test_single.SingleTests",
     r"penncloud user rename ada ada.king( --dry-run)?": "tests.renaming.test_renaming.CommandTests",
     r"penncloud user disable NAME": "tests.cli.people.test_accounts.AuditLogTests",
     r"penncloud ca rotate": "tests.store.coordinator.test_admission.RotationTests",
@@ -237,12 +241,12 @@ NOT_EXECUTED = {
     r"systemctl edit( penncloud-single)?": "opens an editor",
     r"ruff check --fix \.|node static/minify\.cjs": "changes files of the checkout",
     r"dns connect|\w+ import|import \w+|move (create|set)|mail filters|note \w+": "only names a command",
-    r"app show|group set|penncloud note": "only names a command",
+    r"app show|group set|penncloud note|restore --user|user export": "only names a command",
     r"await (cloud\.parts|common)\..*|with context\.gates\..*": "not a command: Python",
     r"kill -9|nc -N|scripts/ec2": "only names a program",
     r"add header|no action|rewrite subject|soft reject": "not a command: an action of rspamd",
     r"(pet )?\(?cat OR dog\)?|pet \(cat OR dog\)|label:a label:b|budget pipettes": "not a command: a search",
-    r"appendfsync always|async logs": "not a command",
+    r"appendfsync always|async logs|no intact copy:|too deep": "not a command",
 }
 
 

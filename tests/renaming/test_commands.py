@@ -92,6 +92,19 @@ class RenamedUserTests(RenamingCase):
         ):
             self.assertNotRegex(self.call(line), r"\b(bob|carl)\b(?!@)", line)
 
+    def test_old_names_can_be_hidden_and_shown_again(self):
+        for option, found in ("--hide-old-names", []), ("--no-hide-old-names", ["bob"]):
+            self.call(f"user rename rob rob {option}")
+            self.run_now(self.cloud.settings.refresh())
+            people = self.run_now(self.cloud.people.suggest("bob"))
+            self.assertEqual([each.name for each in people], found)
+
+    def test_the_name_of_a_mistaken_rename_can_be_released(self):
+        self.call("user rename rob meant")
+        self.call("user rename meant rob")
+        self.call("user release meant")
+        self.assertIn("meant", self.call("user rename charles meant"))
+
     def test_a_command_connects_once(self):
         with mock.patch.object(self.connector, "connect_table", return_value=self.table) as connect:
             self.call("user quota rob")

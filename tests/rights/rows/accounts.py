@@ -5,8 +5,10 @@ import json
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
+from penncloud.services.base.damaged_items import DamagedItem
 from penncloud.services.base.mail_causes import MailCause
 from penncloud.services.base.notifications import Notification
+from penncloud.services.damage.notifications import tell_removed
 from penncloud.services.formats import base64url
 from penncloud.services.formats.check_results import CheckResult
 from penncloud.services.moving.plans.results import announce, find_person
@@ -65,6 +67,10 @@ def build(world):
     _announce_a_check(world)
     transfer = Notification("leaving/1", "transfer", ACCOUNT.secret, "", "/files/#top")
     world.servers.wait(world.servers.cloud.notifications.add(world.key(OWNER), transfer))
+    damaged = DamagedItem(
+        name=ACCOUNT.secret, cells=[(b"row", b"column")], owner=world.key(OWNER), url="/files/#top"
+    )
+    world.servers.wait(tell_removed(world.servers.cloud, damaged))
     cause = MailCause((world.key(OWNER),))
     world.servers.wait(
         world.servers.cloud.mail.notices.send("nobody@penncloud", "Hi", "", cause=cause)
@@ -148,6 +154,7 @@ NOTIFICATIONS = [
     is_notified("identity", HOLD),
     is_notified("undelivered", HOLD, shows="nobody@"),
     is_notified("transfer", HOLD),
+    is_notified("damage", HOLD),
     does("GET /notifications(|/list|/state|/settings)", WITH_GUEST),
     does("GET /api/v1/notifications(|/settings)", USERS),
     changes(

@@ -12,7 +12,7 @@ from penncloud.platform.errors import DiskError, DiskFull
 from penncloud.store.lsm import compaction, tool
 from penncloud.store.lsm.background import MANY_CELLS
 from penncloud.store.lsm.compaction import MAX_TABLES, pick_tables
-from penncloud.store.lsm.errors import Overloaded, StoreDamaged, TableDamaged, TabletDamaged
+from penncloud.store.lsm.errors import Overloaded, TableDamaged, TabletDamaged
 from penncloud.store.lsm.keys import HASH_SPACE
 from penncloud.store.lsm.memtable import StoredCell
 from penncloud.store.lsm.merge_job import MergeJob
@@ -336,17 +336,13 @@ class FlushTests(SynchronousTestCase):
                 machine.settle(5)
                 machine.run(machine.engine.checkpoint(1))
                 self.assertEqual(len(self.flushLoggedErrors(TableDamaged)), 1)
-            try:
-                found = machine.reopen()[1]
-            except StoreDamaged:
-                outcomes.add("manifest")
-                continue
+            found = machine.reopen()[1]  # A damaged manifest has an intact copy.
             try:
                 self.assertEqual(machine.engine.get(1, b"row", b"a"), StoredCell(1, b"one"))
                 self.assertEqual(found.meta, b"blob")
             except TabletDamaged:
                 outcomes.add("damaged")
-        self.assertLessEqual({"manifest", "damaged"}, outcomes)
+        self.assertIn("damaged", outcomes)
 
 
 class _SlowMerger:

@@ -17,7 +17,7 @@ from penncloud.store.wire.messages import (
     Value,
 )
 from tests.harness import memory_disk
-from tests.store.server.test_repair import COLS, ROW, SIZE, VALUES, RepairCase
+from tests.store.server.repair_case import COLS, ROW, SIZE, VALUES, RepairCase
 
 
 class SlowDiskTests(RepairCase):
