@@ -95,7 +95,7 @@ class RenamedUserTests(RenamingCase):
     def test_old_names_can_be_hidden_and_shown_again(self):
         for option, found in ("--hide-old-names", []), ("--no-hide-old-names", ["bob"]):
             self.call(f"user rename rob rob {option}")
-            self.run_now(self.cloud.settings.refresh())
+            self.run_now(self.cloud.settings.read_renamed())
             people = self.run_now(self.cloud.people.suggest("bob"))
             self.assertEqual([each.name for each in people], found)
 
