@@ -252,6 +252,18 @@ class Primary:
         else:
             peer.need_checkpoint(log.checkpoint.version)
 
+    def should_flush_for(self, sync: Sync) -> bool:
+        """Return whether a learner without data should get a newer checkpoint than the latest one.
+
+        The next flush drops most later entries from the log. The learner would then get them as changes, and
+        unlike the transfer of a whole checkpoint, that of changes cannot resume.
+        """
+        if not sync.uninitialized or sync.sender in self.peers or sync.sender in self._copying:
+            return False
+        log = self.state.log
+        unflushed_bytes = log.size_between(log.checkpoint.version, log.committed)
+        return unflushed_bytes > self.state.options.max_unflushed_bytes
+
     def on_sync(self, sync: Sync) -> None:
         """Register a learner, except during a takeover, when the log can still change."""
         if self.takeover.phase not in ("sealing", "waiting"):

@@ -57,6 +57,8 @@ class Options:
     # Limits for entries that are in a checkpoint, but kept for replicas that are behind.
     max_kept: int = 65_536
     max_kept_bytes: int = 16 * 1024 * 1024
+    # With more committed entries after the latest checkpoint, a new replica waits for another checkpoint.
+    max_unflushed_bytes: int = 1024 * 1024
     max_learners: int = 4
     # Reads that wait for a confirmation by the members.
     max_confirmations: int = 4096

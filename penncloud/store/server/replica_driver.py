@@ -36,7 +36,9 @@ from penncloud.store.replication.messages import (
     Prep,
     ReadPiece,
     Ready,
+    Sync,
 )
+from penncloud.store.replication.primary import Primary
 from penncloud.store.replication.replica import Replica
 from penncloud.store.replication.state import Durable
 from penncloud.store.server.context import ServerContext
@@ -45,7 +47,7 @@ from penncloud.store.server.log_writer import WriteQueue
 from penncloud.store.server.replica_metadata import ReplicaMetadata
 from penncloud.store.server.split import Split
 from penncloud.store.server.tablet import Tablet, TabletRange
-from penncloud.store.server.trace import trace_aborts, trace_sent, trace_stored
+from penncloud.store.server.trace import trace_aborts, trace_sent, trace_stored, trace_sync
 
 # How long a split waits until the replica's data is stored.
 SPLIT_TIMEOUT_S: Final = 10.0
@@ -99,6 +101,8 @@ class ReplicaDriver:
         self._unreplicated: Sequence[Entry] = ()
         # Learners repeat their requests while these pieces are read.
         self._reading: list[ReadPiece] = []
+        # The latest request of each learner that waits for a flush.
+        self._waiting_syncs: dict[str, Sync] = {}
         self._has_ended = False
 
     # -- lifecycle ----------------------------------------------------------------------------
@@ -366,6 +370,28 @@ class ReplicaDriver:
         if self._context.tracer.is_on:
             trace_sent(self._context.tracer, self, message)
         self._context.peers.send(message)
+
+    def on_sync(self, sync: Sync) -> None:
+        """Register a learner. If it needs a new checkpoint, that is made first."""
+        primary = self.replica.role
+        if sync.sender in self._waiting_syncs:
+            self._waiting_syncs[sync.sender] = sync
+        elif isinstance(primary, Primary) and primary.should_flush_for(sync):
+            self._waiting_syncs[sync.sender] = sync
+            flushed = self._context.engine.checkpoint(self.id)
+            # The disk itself reports failures. The learner then gets the old checkpoint.
+            flushed.addBoth(lambda _result: self._register(self._waiting_syncs.pop(sync.sender)))
+        else:
+            self._register(sync)
+
+    def _register(self, sync: Sync) -> None:
+        if self._has_ended:
+            return
+        context = self._context
+        if context.tracer.is_on:
+            trace_sync(context.tracer, self, self.replica, sync)
+        if self.replica.step(sync, context.clock.seconds()):
+            self._schedule()
 
     async def _send_piece(self, wanted: ReadPiece) -> None:
         if wanted in self._reading:

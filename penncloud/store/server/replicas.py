@@ -35,7 +35,6 @@ from penncloud.store.server.peer_messages import ServerHeartbeat
 from penncloud.store.server.replica_driver import ReplicaDriver
 from penncloud.store.server.replica_metadata import ReplicaMetadataFile
 from penncloud.store.server.tablet import TabletRange
-from penncloud.store.server.trace import trace_sync
 
 # Interval at which the status of replicas with continuous writes is reported.
 REPORT_INTERVAL_S: Final = 1.0
@@ -235,9 +234,9 @@ class Replicas:
             driver = drivers.get(message.tablet)
             if driver is None or (driver.is_steady and receive_fast(driver, message, now)):
                 continue
-            if self._tracer.is_on and isinstance(message, Sync):
-                trace_sync(self._tracer, driver, driver.replica, message)
-            if driver.replica.step(message, now):
+            if isinstance(message, Sync):
+                driver.on_sync(message)
+            elif driver.replica.step(message, now):
                 self.schedule(driver)
         if self._log_writer.can_write:
             self._run_soon()

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import random
 
-from twisted.internet.defer import Deferred
+from attrs import evolve
+from twisted.internet.defer import Deferred, fail
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.platform.errors import DiskFull
 from penncloud.store.lsm import transfer
-from penncloud.store.replication.messages import Base, Piece
+from penncloud.store.replication.messages import Base, Piece, Prep
 from penncloud.store.server import peer_messages
 from penncloud.store.server.peers import Peers
 from tests.harness.simulation.cluster import Cluster, Settings
@@ -27,7 +29,7 @@ async def _idle(access):
 class ResumedCopyTests(SynchronousTestCase):
     """One tablet, half of whose values are large. One server has lost its disk, and copies the tablet."""
 
-    def begin(self, storages=2, seed=1):
+    def begin(self, storages=2, seed=1, flushed_cells=CELLS):
         self.patch(transfer, "PIECE_BYTES", SIZE)
         self.patch(transfer, "_TABLE_BYTES", SIZE)
         self.random = random.Random(seed)
@@ -53,13 +55,16 @@ class ResumedCopyTests(SynchronousTestCase):
         self.receiver.wipe()
         for number in range(CELLS):
             self.put(number, SIZE - number % 2)
-        self.flush()
+            if number + 1 == flushed_cells:
+                self.flush()
         self.sent_bytes = 0
         send = Peers.send
 
         def count(peers, message):
             if isinstance(message, Piece) and message.to == self.receiver.name:
                 self.sent_bytes += len(message.data)
+            elif isinstance(message, Prep) and message.to == self.receiver.name:
+                self.sent_bytes += sum(entry.size_bytes for entry in message.entries)
             send(peers, message)
 
         self.patch(Peers, "send", count)
@@ -127,6 +132,31 @@ class ResumedCopyTests(SynchronousTestCase):
         self.copy(0.6)
         self.receiver.kill(power=True, back_in_s=2)
         self.assertLess(self.finish(), 0.05)
+
+    def interrupt_copy_of_new_data(self, flushed_cells):
+        """The sender flushes during the copy, and its log keeps only a small part of the tablet."""
+        self.begin(flushed_cells=flushed_cells)
+        state = self.sender.node.replicas.drivers[self.tablet].replica.state
+        state.options = evolve(state.options, max_kept_bytes=10 * SIZE, max_message_bytes=SIZE)
+        self.copy(0.05)
+        self.receiver.pause()
+        self.flush()
+        self.receiver.resume()
+        self.copy(0.6)
+        self.receiver.kill(power=True, back_in_s=2)
+
+    def test_data_that_was_written_after_the_last_checkpoint(self):
+        self.interrupt_copy_of_new_data(flushed_cells=CELLS // 5)
+        self.assertLess(self.finish(), 0.05)
+
+    def test_tablet_that_was_never_flushed(self):
+        self.interrupt_copy_of_new_data(flushed_cells=0)
+        self.assertLess(self.finish(), 0.05)
+
+    def test_copy_begins_although_the_sender_cannot_flush(self):
+        self.begin(flushed_cells=0)
+        self.patch(self.sender.node.engine, "checkpoint", lambda _tablet: fail(DiskFull("full")))
+        self.finish()
 
     def test_restart_of_the_sender_with_a_new_checkpoint(self):
         self.begin()
