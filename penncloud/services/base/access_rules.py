@@ -49,6 +49,15 @@ class Choices:
         return {"all", kind, *named}.intersection(self.reopened)
 
 
+class Reopenable(Consequence, frozen=True):
+    """Access that stays closed, and that `--reopen KIND:SUBJECT` gives back."""
+
+    @classmethod
+    def of(cls, kind: str, name: str, text: str) -> Reopenable:
+        """Return the loss, with the argument for `--reopen` after `text`."""
+        return cls("loss", kind, name, f"{text} [{kind}:{name}]")
+
+
 @define
 class Comparison:
     """The backup (`saved`) and the running cloud (`present`), and what the rules have found.
@@ -78,7 +87,7 @@ class Comparison:
             text = f"Access returns as in the backup: {kind}:{name}"
             self.consequences.append(Consequence("change", "reopened", name, text))
             return False
-        self.consequences.append(Consequence("loss", kind, name, f"{text} [{kind}:{name}]"))
+        self.consequences.append(Reopenable.of(kind, name, text))
         return True
 
     def restrict(

@@ -7,9 +7,11 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.services.backups.storage.closed_access import (
     ASSUMPTIONS,
     HOW_TO_REOPEN,
+    is_reopenable,
     reworded,
     summary,
 )
+from penncloud.services.base.access_rules import Reopenable
 from penncloud.services.base.audit.entries import AuditEntry
 from penncloud.services.base.consequences import Consequence
 from penncloud.services.identity.accounts import _Leaving
@@ -21,7 +23,7 @@ from tests.services.backups.carry_case import NOW, USER
 
 
 def loss(kind, name):
-    return Consequence("loss", kind, name, f"It stays closed. [{kind}:{name}]")
+    return Reopenable.of(kind, name, "It stays closed.")
 
 
 class AssumptionTests(SynchronousTestCase):
@@ -66,6 +68,11 @@ class ReportTests(SynchronousTestCase):
         text = "The password of ada does not work. [password:ada]"
         self.assertEqual(reworded(loss("password", "ada")).text, text)
         self.assertEqual(reworded(loss("share", "ada")), loss("share", "ada"))
+
+    def test_wording_does_not_decide_what_can_be_reopened(self):
+        self.assertTrue(is_reopenable(replace(loss("share", "ada"), text="Other words.")))
+        self.assertTrue(is_reopenable(reworded(loss("password", "ada"))))
+        self.assertFalse(is_reopenable(Consequence("loss", "share", "ada", "Gone: [share:ada]")))
 
     def test_summary_counts_what_can_be_reopened(self):
         note, reopened = (Consequence("change", kind, "", "") for kind in ("mail", "reopened"))

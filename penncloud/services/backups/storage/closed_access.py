@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from penncloud.services.base.access_rules import AccessRule
+from penncloud.services.base.access_rules import AccessRule, Reopenable
 from penncloud.services.base.consequences import Consequence
 from penncloud.services.base.strictness import EARLIEST
 from penncloud.services.identity.accounts import Account
@@ -147,11 +147,11 @@ def reworded(consequence: Consequence) -> Consequence:
     kind, name = consequence.kind, consequence.subject
     if kind not in texts:
         return consequence
-    return replace(consequence, text=f"{texts[kind].format(name=name)} [{kind}:{name}]")
+    return Reopenable.of(kind, name, texts[kind].format(name=name))
 
 
 def is_reopenable(consequence: Consequence) -> bool:
-    return consequence.text.endswith(f"[{consequence.kind}:{consequence.subject}]")
+    return isinstance(consequence, Reopenable)
 
 
 def summary(consequences: Sequence[Consequence]) -> Iterator[Consequence]:
