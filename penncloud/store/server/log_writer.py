@@ -157,6 +157,11 @@ class LogWriter:
         return bool(self._queue) and not self._appending
 
     @property
+    def queued_bytes(self) -> int:
+        """Size of the log entries that wait for the disk."""
+        return self._queued_bytes
+
+    @property
     def is_full(self) -> bool:
         """Whether the log entries that wait for the disk have reached their size limit."""
         return self._queued_bytes >= self._max_queued_bytes

@@ -90,8 +90,8 @@ class Maintenance:
     def _retry_full_replicas(self) -> None:
         """Resume replicas whose disk was full."""
         full = [driver for driver in self._replicas.active if driver.is_full]
-        space = self._context.space.of_disks()
-        free_bytes = min(space.data.free_bytes, space.for_contents.free_bytes)
+        # A full content disk does not matter: large values are refused before they reach a replica.
+        free_bytes = self._context.space.of_disks().data.free_bytes
         has_space = not self._engine.full and free_bytes >= MIN_FREE_BYTES
         if full and has_space and not self._is_retrying:
             self._is_retrying = True

@@ -144,7 +144,7 @@ class StorageNode:
             engine=self._engine,
             transfers=transfers,
             quarantine=quarantine,
-            space=DiskSpace(role.id, self._engine.space),
+            space=DiskSpace(role.id, self._engine.space, options.large_value_bytes),
             options=_replication_options(cluster),
             stamps=RowStamps(1 + int.from_bytes(environment.entropy(7))),
             tracer=Tracer(role.id, clock, environment.now),

@@ -47,7 +47,13 @@ _LIMITS: Final = {SpaceLevel.LOW: LARGE_BYTES, SpaceLevel.CRITICAL: SMALL_BYTES}
 class DiskSpace:
     """Tracks this server's free disk space, and the `SpaceLevel` of the other servers."""
 
-    def __init__(self, server_id: str, of_disks: Callable[[], ServerSpace]) -> None:
+    def __init__(
+        self,
+        server_id: str,
+        of_disks: Callable[[], ServerSpace],
+        large_value_bytes: int = LARGE_BYTES,
+    ) -> None:
+        self._large_value_bytes = large_value_bytes
         self._server_id = server_id
         self.of_disks = of_disks
         # See the field of this name in `rpc.registration.PlacementAdvice`.
@@ -80,16 +86,30 @@ class DiskSpace:
         """The reply to a mutation that is not accepted."""
         return Busy(_RETRY_MS) if self.can_make_room else STORAGE_FULL
 
-    def accepts(self, effects: Sequence[Effect], members: Iterable[str]) -> bool:
-        """Return whether a mutation with these effects may be written to the disks of all members."""
+    def accepts(
+        self, effects: Sequence[Effect], members: Iterable[str], unwritten_bytes: int
+    ) -> bool:
+        """Return whether a mutation with these effects may be written to the disks of all members.
+
+        `unwritten_bytes` were accepted earlier, and are not on the disk yet.
+        """
+        sizes = [len(effect.value) for effect in effects if isinstance(effect, PutEffect)]
+        size = sum(sizes)
+        has_large_value = max(sizes, default=0) >= self._large_value_bytes
+        if has_large_value and not self._has_room(unwritten_bytes):
+            return False
         if self._is_normal_everywhere:
             return True
         levels = self._levels
         worst = max((levels.get(member, SpaceLevel.NORMAL) for member in members), default=0)
         if not worst:
             return True
-        size = sum(len(effect.value) for effect in effects if isinstance(effect, PutEffect))
-        return size <= _LIMITS[SpaceLevel(worst)]
+        return not has_large_value and size <= _LIMITS[SpaceLevel(worst)]
+
+    def _has_room(self, unwritten_bytes: int) -> bool:
+        """Measure afresh, because a failed write would cost the tablet its primary."""
+        disk = self.of_disks().for_contents
+        return disk.free_bytes - unwritten_bytes > disk.reserve_bytes
 
 
 def _level_of(space: ServerSpace, margin: float = 1) -> SpaceLevel:

@@ -273,7 +273,7 @@ class Tablet:
         if decision.failed_col is not None and request_id is None:
             self._respond_after(reader.newest_version, reply, respond)
             return
-        if not self._context.space.accepts(decision.effects, primary.membership.config.members):
+        if not self._has_space(decision.effects, primary):
             respond(self._context.space.refusal)
             return
         client, seq, result = b"", 0, b""
@@ -305,7 +305,7 @@ class Tablet:
         if self.is_frozen or self._context.log_writer.is_full:
             respond(Busy(RETRY_MS))
             return
-        if not self._context.space.accepts(effects, primary.membership.config.members):
+        if not self._has_space(effects, primary):
             respond(self._context.space.refusal)
             return
         version, epoch = primary.next_position()
@@ -322,6 +322,12 @@ class Tablet:
         write = Write(entry, request_id, reply, [(respond, reply)], waits_for_commit=True)
         if not self._propose(primary, write):
             respond(Busy(RETRY_MS))
+
+    def _has_space(self, effects: tuple[Effect, ...], primary: Primary) -> bool:
+        # The latest entries of this tablet have not reached the log writer yet.
+        unwritten_bytes = max(self._context.log_writer.queued_bytes, self.in_flight_bytes)
+        members = primary.membership.config.members
+        return self._context.space.accepts(effects, members, unwritten_bytes)
 
     def _propose(self, primary: Primary, write: Write) -> bool:
         """Start to replicate a write. Return False if that is not possible now."""

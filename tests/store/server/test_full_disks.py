@@ -1,0 +1,115 @@
+"""A disk that fills up between two measurements: uploads are refused, and the rest goes on."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable
+
+from prometheus_client import CollectorRegistry
+from twisted.trial.unittest import SynchronousTestCase
+
+from penncloud.platform import config
+from penncloud.platform.disks.disk import Disk
+from penncloud.platform.environment import Environment
+from penncloud.store.server.node import StorageNode
+from penncloud.store.server.space import LARGE_BYTES, SMALL_BYTES, STORAGE_FULL
+from penncloud.store.wire.messages import Delete, Get, Missing, Ok, Put, Reply, Value
+from tests.harness.memory_disk import MemoryDisk
+from tests.store.server.servers import Servers
+
+_CHUNK = random.Random(1).randbytes(1024 * 1024)
+
+
+class _WithContentDisks(Servers):
+    def __init__(self, count: int, **settings: object) -> None:
+        self.contents: dict[str, MemoryDisk] = {}
+        super().__init__(count, 1, **settings)
+
+    def _storage(self, name: str) -> Callable[[Environment, Disk], StorageNode]:
+        def build(environment: Environment, disk: Disk) -> StorageNode:
+            address = self.world.hosts[name].address
+            role = config.Storage(id=name, host=address, port=8700, data_dir=name, **self.settings)
+            contents = MemoryDisk(environment.reactor, random.Random(1), capacity_bytes=20_000_000)
+            self.contents[name] = contents
+            registry = CollectorRegistry()
+            return StorageNode(
+                environment, self.cluster, role, registry, disk, content_disk=contents
+            )
+
+        return build
+
+
+class FullDiskTests(SynchronousTestCase):
+    def start(self, servers: Servers) -> None:
+        self.servers = servers
+        servers.ready()
+        self.assertIsInstance(self.request(Put(b"old", b"c", _CHUNK)), Ok)
+
+    def request(self, request: Put | Get | Delete) -> Reply:
+        return self.servers.request(self.servers.primary() or "s1", request)
+
+    def send_chunks(self, count: int) -> list[Reply]:
+        """Send large values at once, and return the replies."""
+        primary = self.servers.primary()
+        sent = [self.servers.send(primary, Put(b"%d" % x, b"c", _CHUNK)) for x in range(count)]
+        self.servers.until(lambda: all(sent))
+        return [answers[0] for answers in sent]
+
+    def check_reads(self) -> None:
+        reply = self.request(Get(b"old", b"c"))
+        self.assertIsInstance(reply, Value)
+        self.assertTrue(reply.value == _CHUNK)
+
+    def check_only_uploads_fail(self) -> None:
+        self.assertEqual(self.request(Put(b"new", b"c", _CHUNK)), STORAGE_FULL)
+        self.check_reads()
+        self.assertIsInstance(self.request(Put(b"session", b"c", b"small")), Ok)
+        self.assertIsInstance(self.request(Delete(b"old", b"c")), Ok)
+        self.assertEqual(self.request(Get(b"old", b"c")), Missing())
+        self.assertEqual(self.servers.world.errors, [])
+
+    def check_burst(self, disk: MemoryDisk) -> None:
+        disk.capacity_bytes += 5_500_000 - disk.free_bytes()
+        replies = self.send_chunks(12)
+        refusals = [each for each in replies if not isinstance(each, Ok)]
+        self.assertEqual(refusals, [STORAGE_FULL] * len(refusals))
+        self.assertIn(len(refusals), (7, 8))
+        self.servers.run(1)
+        self.assertIn(STORAGE_FULL, self.send_chunks(2))
+        self.check_only_uploads_fail()
+
+    def test_writes_in_flight_do_not_overrun_the_content_disk(self) -> None:
+        self.start(servers := _WithContentDisks(1, reserve_bytes=1_000_000))
+        self.check_burst(servers.contents["s1"])
+
+    def test_writes_in_flight_do_not_overrun_the_only_disk(self) -> None:
+        self.start(servers := Servers(1, reserve_bytes=1_000_000))
+        self.check_burst(servers.hosts["s1"].disk)
+
+    def test_another_program_fills_the_content_disk(self) -> None:
+        self.start(servers := _WithContentDisks(1))
+        servers.contents["s1"].capacity_bytes = 0
+        self.check_only_uploads_fail()
+
+    def test_another_program_fills_the_only_disk(self) -> None:
+        self.start(servers := Servers(1))
+        servers.hosts["s1"].disk.fill()
+        self.check_only_uploads_fail()
+
+    def test_smallest_large_value_is_refused(self) -> None:
+        for size in (LARGE_BYTES, 2 * SMALL_BYTES):
+            self.start(servers := _WithContentDisks(1, large_value_bytes=size))
+            servers.contents["s1"].capacity_bytes = 0
+            servers.run(1)
+            self.assertEqual(self.request(Put(b"new", b"c", _CHUNK[:size])), STORAGE_FULL)
+            self.assertIsInstance(self.request(Put(b"new", b"c", _CHUNK[: size - 1])), Ok)
+
+    def test_content_disks_fill_up_during_a_write(self) -> None:
+        for count in (1, 3):
+            self.start(servers := _WithContentDisks(count))
+            answers = servers.send(servers.primary(), Put(b"lost", b"c", _CHUNK))
+            for disk in servers.contents.values():
+                disk.capacity_bytes = 0
+            servers.run(5)
+            self.assertNotIsInstance(answers[0], Ok)
+            self.check_only_uploads_fail()
