@@ -19,6 +19,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Mapping, Sequence
 from functools import partial
 from typing import Self
+from urllib.parse import quote
 
 from penncloud.platform.i18n import tr, trc
 from penncloud.services.base.consequences import Action, Consequence
@@ -74,9 +75,12 @@ from penncloud.services.calendars.sharing import CalendarSharing
 from penncloud.services.calendars.subscriptions import REFRESH, Subscriptions
 from penncloud.services.calendars.tasks import Tasks
 from penncloud.services.calendars.trash import CalendarBin
+from penncloud.services.calendars.view import SEPARATOR
+from penncloud.services.collections.collections import Collection
 from penncloud.services.collections.damage import ObjectFinder
 from penncloud.services.common import Common
 from penncloud.services.cooperation import CalendarMailer, NoticeSender, SharedDocuments
+from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.rows import is_guest
 
 
@@ -152,7 +156,7 @@ class CalendarsFeature(Feature):
             GivenCalendars(self._common, self.calendars),
             self._planner,
             self.links,
-            ObjectFinder(self.calendars.collections, "/calendar"),
+            ObjectFinder(self.calendars.collections, self._event_url),
         )
 
     def secrets(self) -> Sequence[Secret]:
@@ -279,5 +283,11 @@ class CalendarsFeature(Feature):
         ).run()
         await restore_subscriptions(self.subscriptions, saved.subscriptions, restoration)
 
+    async def _event_url(self, collection: Collection, name: str) -> str:
+        """Return the page of an event for its owner, or for the managers of its group."""
+        is_of_group = await find_group(self._table, collection.owner) is not None
+        key = collection.owner + SEPARATOR + collection.name if is_of_group else collection.name
+        return f"/calendar/{quote(key, safe='')}/events/{quote(name, safe='')}"
+
     async def repair_restored(self, row: bytes) -> None:
-        await self.calendars.collections.invalidate_tokens(row.decode().partition("/")[2])
+        await self.calendars.collections.repair_restored(row.decode().partition("/")[2])

@@ -190,7 +190,7 @@ class ShownOccurrence:
 
 @define
 class Change:
-    """A write of one object. `old` is None if it is created, and `new` if it is deleted."""
+    """A write of one object. `old` is None if it is created or was damaged, and `new` if it is deleted."""
 
     view: CalendarView[Edit]
     name: str
@@ -431,8 +431,16 @@ class CalendarView(Generic[_Checked_co]):
         raise NoSuchObject(tr("the event does not exist"))
 
     async def get_many(self, names: Iterable[str]) -> list[Item]:
-        """Return the objects with these names, skipping missing ones."""
+        """Return the objects with these names, skipping missing ones. See `Contents.objects`."""
+        names = list(names)
+        if len(names) == 1:
+            found = map(self._item, await self._contents.objects(names))
+            return [each for each in found if each]
         return [item async for item in self._read(names)]
+
+    async def damaged_entry(self, name: str) -> Entry | None:
+        """Return the entry of an object if it is damaged, and the user may read the calendar."""
+        return await self._contents.damaged_entry(name) if self.can_read else None
 
     async def find(self, uid: str) -> Item | None:
         names = await self._contents.names_of([uid])
@@ -458,7 +466,9 @@ class CalendarView(Generic[_Checked_co]):
         """
         if not self.collection.count:
             return []
-        return await self.get_many(await first_tasks(self._contents, limit, are_done=are_done))
+        return [
+            x async for x in self._read(await first_tasks(self._contents, limit, are_done=are_done))
+        ]
 
     async def entries(self) -> AsyncIterator[Entry]:
         """Yield name and ETag of each object. The `size` of a private object includes its hidden parts."""
@@ -476,7 +486,7 @@ class CalendarView(Generic[_Checked_co]):
         found = await self._contents.changes(token.removesuffix(self._suffix), limit)
         if self.can_read:
             return found
-        seen = {x.name: _entry(x) for x in await self.get_many(x.name for x in found.entries)}
+        seen = {x.name: _entry(x) async for x in self._read(x.name for x in found.entries)}
         entries = [seen.get(x.name) or Entry(x.name, "", 0, x.modified) for x in found.entries]
         return Changes(
             [x for x in entries if x.etag or token], found.token + self._suffix, found.more
@@ -706,7 +716,7 @@ class CalendarView(Generic[_Checked_co]):
             is_final=is_final,
             deleted_from=deleted_from,
         )
-        if scheduler is not None:
+        if scheduler is not None and (change.old or change.new):
             await scheduler.follow(change)
         return change
 
@@ -723,12 +733,17 @@ class CalendarView(Generic[_Checked_co]):
         is_final: bool,
         deleted_from: str | None,
     ) -> Change:
-        stored = next(iter(await self._contents.objects([name])), None)
+        found = await self._contents.find(name)
+        stored = found if isinstance(found, StoredObject) else None
+        damaged = found if isinstance(found, Entry) else None
         old = self._item(stored) if stored else None
-        if old is None and new is None:
+        present = old or damaged
+        if present is None and new is None:
             raise NoSuchObject(tr("the event does not exist"))
-        if etag is not None and etag not in ((old.etag, "*") if old else ("",)):
+        if etag is not None and etag not in ((present.etag, "*") if present else ("",)):
             raise ObjectChanged(tr("the event has been changed in the meantime"))
+        if damaged:
+            self.require(Manage)  # It may be private.
         # Managers can delete private events, because their authors may have left the group.
         if old and old.is_masked and (new or not self.can_manage):
             raise NotAllowed(tr("this event is private"))
@@ -739,7 +754,7 @@ class CalendarView(Generic[_Checked_co]):
         change = Change(self, name, old, new, dict(old.notes if old else {}))
         if moved is not None:
             change.notes = {key: each for key, each in moved.notes.items() if key != UNTOUCHED}
-        if scheduler is not None:
+        if scheduler is not None and (old or new):
             await scheduler.prepare(change)
         if change.new:
             earlier = moved or stored
@@ -783,9 +798,10 @@ class CalendarView(Generic[_Checked_co]):
         return await candidates(self._contents, start_s, end_s, zone=zone, kind=kind, due=due)
 
     async def _read(self, names: Iterable[str]) -> AsyncIterator[Item]:
+        """Yield the objects with these names, skipping missing and damaged ones."""
         pace = Pace(self.environment, free_steps=20)
         for some in chunks(names, _READ_AT_ONCE):
-            for stored in await self._contents.objects(some):
+            for stored in await self._contents.readable_objects(some):
                 await pace.step()
                 if item := self._item(stored):
                     yield item

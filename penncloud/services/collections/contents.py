@@ -13,7 +13,7 @@ from typing import Final, TypeVar
 from attrs import frozen
 
 from penncloud.platform.i18n import tr
-from penncloud.services.base.blobs import skipping_lost
+from penncloud.services.base.blobs import is_lost, skipping_lost
 from penncloud.services.base.damaged_items import readable_pages
 from penncloud.services.base.records import TEXT, ChangeLog, Codec, ReadOnlyRow
 from penncloud.services.collections.cells import INDEX, LOG, NAMES, OBJECTS
@@ -26,7 +26,7 @@ from penncloud.services.collections.collections import (
     UnknownToken,
     is_name,
 )
-from penncloud.store.table import PAGE_CELLS
+from penncloud.store.table import PAGE_CELLS, StorageFailed
 from penncloud.store.wire.limits import MAX_SCAN_CELLS
 
 _TOKEN: Final = re.compile(r"([0-9a-f]*)-([0-9]{1,14})(?:-([0-9]{1,14}))?")
@@ -46,6 +46,20 @@ class Contents:
         A damaged one is skipped among several. Alone, it raises StorageFailed.
         """
         return await (self._read(names) if len(names) == 1 else self.readable_objects(names))
+
+    async def find(self, name: str) -> StoredObject | Entry | None:
+        """Return an object, or None if it is missing. Of a damaged one, return its entry in the log."""
+        try:
+            return next(iter(await self._read([name])), None)
+        except StorageFailed as error:
+            if is_lost(error) and (found := [x async for x in self.entries() if x.name == name]):
+                return found[-1]
+            raise
+
+    async def damaged_entry(self, name: str) -> Entry | None:
+        """Return the entry of an object if it is damaged."""
+        found = await self.find(name)
+        return found if isinstance(found, Entry) else None
 
     async def readable_objects(self, names: Sequence[str]) -> list[StoredObject]:
         """Return the objects with these names, skipping missing and damaged ones."""

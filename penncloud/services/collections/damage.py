@@ -40,10 +40,10 @@ async def with_losses(
 
 @frozen
 class ObjectFinder(ItemFinder):
-    """`title_of` finds what users call an object whose cell is unreadable. `url` is the feature's page."""
+    """`title_of` finds what users call an object whose cell is unreadable. `url_of` returns its page."""
 
     _collections: Collections
-    _url: str
+    _url_of: Callable[[Collection, str], Awaitable[str]]
     _title_of: TitleOf | None = None
 
     async def find_items(self, search: ItemSearch) -> None:
@@ -78,7 +78,7 @@ class ObjectFinder(ItemFinder):
             name=tr("“{title}” in “{place}”", title=title or name, place=collection.title),
             cells=[cell],
             owner=owner,
-            url=self._url,
+            url="/trash" if collection.is_trashed else await self._url_of(collection, name),
             remove=partial(self._delete, collection, name),
         )
         search.add(item)

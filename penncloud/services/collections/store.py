@@ -252,10 +252,7 @@ class Collections:
     async def _delete_damaged(
         self, collection: Collection, changes: Sequence[Put | Delete], error: StorageFailed
     ) -> Collection:
-        """Delete the first unreadable object that a change replaces or deletes. Without one, raise `error`.
-
-        Its header is unreadable too, so the other cells are found by scanning the collection.
-        """
+        """Delete the first unreadable object that a change replaces or deletes, or else raise `error`."""
         contents, row = self.contents(collection), self._row(collection.owner)
         names = [each.name for each in changes]
         readable = {each.name for each in await contents.readable_objects(names)}
@@ -263,9 +260,15 @@ class Collections:
         for logged in log:
             entry = logged.value
             if entry.etag and entry.name in names and entry.name not in readable:
-                break
-        else:
-            raise error
+                return await self._delete_lost(collection, logged)
+        raise error
+
+    async def _delete_lost(self, collection: Collection, logged: Record[int, Entry]) -> Collection:
+        """Delete an object whose cell is damaged or missing.
+
+        Its header is lost too, so its other cells are found by scanning the collection.
+        """
+        row, entry = self._row(collection.owner), logged.value
         index = [each.partition("\0") for each in await row.keys(INDEX.under(collection.id))]
         keys = tuple(key for key, _, name in index if name == entry.name)
         header = Header(
@@ -344,6 +347,25 @@ class Collections:
             await self._forget_deletions(each) for each in await self.all(owner) if each.sequence
         ]
         return min(filter(None, [expiry, *due]), default=None)
+
+    async def repair_restored(self, owner: str) -> None:
+        """Adapt an owner's collections to a restore or a recovery."""
+        for collection in (*await self.all(owner), *await self.trash(owner).collections()):
+            await self._unlist_missing(collection)
+        await self.invalidate_tokens(owner)
+
+    @retry_on_conflict
+    async def _unlist_missing(self, collection: Collection) -> None:
+        """Delete the log and index entries of the objects that a backup has lacked."""
+        if not collection.count:
+            return
+        row, collection = self._row(collection.owner), await self.refreshed(collection)
+        objects = row.pages(OBJECTS.under(collection.id), max_value=0)
+        names = {name async for page in objects for name in page.keys()}  # noqa: SIM118
+        log = row.scan(LOG.under(collection.id))
+        for logged in [x async for x in log if x.value.etag and x.value.name not in names]:
+            # After a lost write, the count can be without the object already.
+            collection = await self._delete_lost(replace(collection, count=len(names) + 1), logged)
 
     @retry_on_conflict
     async def invalidate_tokens(self, owner: str) -> None:

@@ -30,6 +30,7 @@ from penncloud.services.collections.collections import (
     Collection,
     CollectionExists,
     Delete,
+    Entry,
     Header,
     Label,
     Put,
@@ -82,8 +83,8 @@ _CATEGORIES: Final = "categories"
 # Begins the keys of `Label.notes` that have the title of a group card, and ends with its name.
 IN_GROUP: Final = "group/"
 
-# Gets the current object or None, and raises an error to prevent the change.
-Condition = Callable[[StoredObject | None], object]
+# Gets the current object (its entry if it is damaged) or None, and raises an error to prevent the change.
+Condition = Callable[[StoredObject | Entry | None], object]
 
 
 @define
@@ -196,7 +197,10 @@ class AddressBook(Generic[Checked]):
         *,
         is_final: bool = False,
     ) -> bool:
-        """Move a card to the trash, and return whether it existed. `is_final`: keep nothing."""
+        """Move a card to the trash, and return whether it existed. `is_final`: keep nothing.
+
+        A damaged card is always deleted for good.
+        """
         return await self.replace(Delete(name), condition, is_final=is_final) is not None
 
     @retry_on_conflict
@@ -206,14 +210,13 @@ class AddressBook(Generic[Checked]):
         condition: Condition | None = None,
         *,
         is_final: bool = False,
-    ) -> StoredObject | None:
-        """Store or delete one card, and return its previous version, if any."""
+    ) -> StoredObject | Entry | None:
+        """Store or delete one card, and return its previous version, if any. See `Contents.find`."""
         await self.refresh()
-        found, summaries = await both(self.objects([change.name]), self.summaries([change.name]))
-        old = found[0] if found else None
+        old, summaries = await both(self.stored().find(change.name), self.summaries([change.name]))
         if condition is not None:
             condition(old)
-        if old is not None and isinstance(change, Delete) and not is_final:
+        if isinstance(old, StoredObject) and isinstance(change, Delete) and not is_final:
             change = Delete(change.name, _label(old, await self._group_cards(old.uid)))
         if old is not None or isinstance(change, Put):
             await self.change([change], summaries)

@@ -20,6 +20,7 @@ from penncloud.services.base.trash import NotInTrash
 from penncloud.services.collections.collections import (
     DEFAULT,
     BadObject,
+    Entry,
     Header,
     StoredObject,
     new_uid,
@@ -142,6 +143,18 @@ class Contacts:
         """Move a contact to the trash. Raises StaleContact."""
         await contact.book.require(Edit).delete(contact.name, partial(_check_etag, contact.etag))
 
+    async def delete_named(self, user: str, key: str, name: str) -> bool:
+        """Delete a contact, and return whether the trash has it: not if it was damaged.
+
+        Raises NoSuchContact, StaleContact.
+        """
+        book = await self._books.open(user, key)
+        if damaged := await book.stored().damaged_entry(name):
+            await book.require(Edit).delete(name, partial(_check_etag, damaged.etag))
+        else:
+            await self.delete(await self.get(user, key, name))
+        return damaged is None
+
     async def undo(self, user: str, key: str, name: str) -> Contact:
         """Restore a contact that has just been deleted. Raises NoSuchContact, CannotRestore."""
         book = await self._books.open(user, key)
@@ -207,7 +220,7 @@ def _contact(
     )
 
 
-def _check_etag(etag: str, present: StoredObject | None) -> None:
+def _check_etag(etag: str, present: StoredObject | Entry | None) -> None:
     if etag != (present.etag if present else ""):
         raise StaleContact
 

@@ -21,6 +21,7 @@ from penncloud.services.base.text_index.query import SearchQuery
 from penncloud.services.collections.collections import (
     DEFAULT,
     BadCollection,
+    Collection,
     CollectionExists,
     Put,
     etag_of,
@@ -97,7 +98,7 @@ class ContactsFeature(Feature):
         )
 
     def offers(self) -> Sequence[object]:
-        return (ObjectFinder(self.books.collections, "/contacts", _label_of),)
+        return (ObjectFinder(self.books.collections, _url_of, _label_of),)
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
         return {CLEANUP: self._clean_up, BIRTHDAYS: self.copy_birthdays}
@@ -180,7 +181,11 @@ class ContactsFeature(Feature):
             await ContactRestore(self._bin, saved.books.collections, restoration, self.books).run()
 
     async def repair_restored(self, row: bytes) -> None:
-        await self.books.collections.invalidate_tokens(row.decode().partition("/")[2])
+        await self.books.collections.repair_restored(row.decode().partition("/")[2])
+
+
+async def _url_of(book: Collection, name: str) -> str:
+    return contact_path(book.name, name)
 
 
 def file_stem(title: str) -> str:

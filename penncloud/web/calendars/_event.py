@@ -61,7 +61,7 @@ from penncloud.web.calendars._typed import (
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import LinkPreview, Pages, WebContext
 from penncloud.web.core.edits import ask_on_conflict, read_base
-from penncloud.web.core.errors import WebError
+from penncloud.web.core.errors import WebError, offering_deletion
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
 
@@ -98,7 +98,9 @@ async def open_event(context: WebContext, request: WebRequest, key: str, name: s
     Raises NoSuchCollection, NoSuchObject and BadObject.
     """
     view = await context.cloud.calendars.open(request.login.name, key)
-    item, at = await view.get(name), request.query.text("at", "")
+    with offering_deletion(event_url(view, name, action="delete") if view.can_manage else ""):
+        item = await view.get(name)
+    at = request.query.text("at", "")
     occurrence = item.content.find(at if item.content.series.repeats else "")
     if occurrence is None and at:
         raise NoSuchObject(tr("the series no longer has an event at this time"))
@@ -297,6 +299,10 @@ class EventPages(Pages):
         return see_other(request, document.path)
 
     async def delete(self, request: WebRequest, key: str, name: str) -> bytes:
+        view = await self._cloud.calendars.open(request.login.name, key)
+        if read_scope(request) == "all" and (damaged := await view.damaged_entry(name)):
+            await view.require(Edit).delete(name, damaged.etag)
+            return done(request, tr("Event deleted"), None)
         opened = await open_event(self._context, request, key, name)
         feature = self._cloud.feature(CalendarsFeature)
         opened.view.check_guest(opened.item.content)

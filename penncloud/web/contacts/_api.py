@@ -273,7 +273,7 @@ async def change_contact(
 @api.route("DELETE", _CARD, _NO_BOOK, _NO_CONTACT, _READ_ONLY, _STALE)
 async def delete_contact(call: Call, book: str, name: str) -> None:
     """Move a contact to the trash."""
-    await call.cloud.contacts.delete(await call.cloud.contacts.get(call.user, book, name))
+    await call.cloud.contacts.delete_named(call.user, book, name)
 
 
 def _book(book: AddressBook[Read]) -> PublicAddressBook:

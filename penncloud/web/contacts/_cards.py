@@ -45,7 +45,7 @@ from penncloud.web.contacts._lists import Places, list_arguments, places_of
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import Pages
 from penncloud.web.core.edits import ask_on_conflict, read_base
-from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.errors import WebError, offering_deletion, sentence
 from penncloud.web.core.forms import Form, uid_of
 from penncloud.web.core.request import WebRequest
 
@@ -72,7 +72,8 @@ class CardPages(Pages):
     """Pages that show and edit one contact. Routes without `key` and `name` create a new contact."""
 
     async def show(self, request: WebRequest, key: str, name: str) -> bytes:
-        contact = await self._cloud.contacts.get(request.login.name, key, name)
+        with offering_deletion(f"{contact_path(key, name)}/delete"):
+            contact = await self._cloud.contacts.get(request.login.name, key, name)
         fields = contact.fields
         person = None
         if not contact.book.can_write:
@@ -162,9 +163,8 @@ class CardPages(Pages):
         return see_other(request, f"{contact_path(saved.book.key, saved.name)}?done=saved")
 
     async def delete(self, request: WebRequest, key: str, name: str) -> bytes:
-        contacts = self._cloud.contacts
-        await contacts.delete(await contacts.get(request.login.name, key, name))
-        arguments = list_arguments(request) | {"deleted": name, "from": key}
+        can_undo = await self._cloud.contacts.delete_named(request.login.name, key, name)
+        arguments = list_arguments(request) | ({"deleted": name, "from": key} if can_undo else {})
         return see_other(request, f"/contacts?{urlencode(arguments)}")
 
     async def undo(self, request: WebRequest, key: str, name: str) -> bytes:

@@ -53,6 +53,7 @@ from penncloud.web.core.errors import (
     AccessEnded,
     BodyTooLarge,
     ClientGone,
+    ItemDamaged,
     TooManyBodies,
     TooSlow,
     WebError,
@@ -421,9 +422,7 @@ class Application:
             request.responseHeaders.removeHeader(name)
         for header, value in SECURITY_HEADERS:
             request.setHeader(header, value)
-        # Sync clients skip an item after status 500. After 503, they would stop.
-        text = tr("This item is damaged on the server, and cannot be read.")
-        return self.error_response(request, WebError(500, text))
+        return self.error_response(request, ItemDamaged())
 
     def error_response(self, request: WebRequest, error: WebError) -> bytes | None:
         """Turn an error into a response: set the status and headers, and return the body.
@@ -445,8 +444,13 @@ class Application:
                 return self._complete(request, self._ask(request, error))
             if not request.wants_page:
                 return self._complete(request, json_response(request, {"error": error.message}))
+            delete_url = error.delete_url if isinstance(error, ItemDamaged) else ""
             page = self._context.page(
-                request, "error.html", status=error.status, text=error.message
+                request,
+                "error.html",
+                status=error.status,
+                text=error.message,
+                delete_url=delete_url,
             )
         return self._complete(request, page)
 

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import ClassVar
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import as_sentence, message_of, trn
+from penncloud.platform.i18n import as_sentence, message_of, tr, trn
+from penncloud.services.base.blobs import skipping_lost
 from penncloud.services.base.throttle import TooManyAttempts
 
 
@@ -26,6 +28,24 @@ class WebError(PennCloudError):
 
 class AccessEnded(WebError):
     """The client lost access while a request or response was being transferred."""
+
+
+class ItemDamaged(WebError):
+    """The store cannot read an item. With `delete_url`, the error page has a button that deletes it."""
+
+    def __init__(self, delete_url: str = "") -> None:
+        # Sync clients skip an item after status 500. After 503, they would stop.
+        super().__init__(500, tr("This item is damaged on the server, and cannot be read."))
+        self.delete_url = delete_url
+
+
+@contextmanager
+def offering_deletion(url: str) -> Iterator[None]:
+    """Turn the failed read of a damaged item into an error page whose button posts to `url`."""
+    with skipping_lost():
+        yield
+        return
+    raise ItemDamaged(url)
 
 
 class ClientGone(PennCloudError):

@@ -3,6 +3,7 @@
 from penncloud.services.backups.storage.one_owner import open_saved_cloud, restore_parts
 from penncloud.services.base.restoration import Restoration
 from penncloud.services.files.tree.entries import ROOT
+from tests.services.backups.restoring import restore
 from tests.services.damage.case import LONG_TEXT, PHOTO, DamageCase
 
 
@@ -66,6 +67,17 @@ class RestoreTests(DamageCase):
         self.assertTrue(message.is_starred)
         content = self.do(self.cloud.mail.bodies.read_all(message.entry.id, message.entry.size))
         self.assertIn(LONG_TEXT.encode(), content.replace(b"\r", b""))
+
+    def test_a_contact_that_the_backup_lacks_is_not_listed_after_a_restore_of_the_cloud(self):
+        cell = self.add_contact("Ada Lovelace")
+        self.add_contact("Grace Hopper")
+        self.table.damage(*cell)
+        self.back_up()
+        restore(self.cloud, self.do, self.repository)
+        book = self.do(self.cloud.address_books.open("alice", "default"))
+        self.assertEqual([x.label for x in self.do(book.first_summaries(9))], ["Grace Hopper"])
+        self.assertEqual(len(self.do(book.changes("", 9)).entries), 1)
+        self.assertEqual(book.collection.count, 1)
 
     def test_a_damaged_contact_is_replaced(self):
         cell = self.add_contact("Ada Lovelace")

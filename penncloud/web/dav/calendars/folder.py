@@ -20,7 +20,7 @@ from penncloud.services.calendars.view import (
     CalendarView,
     Item,
 )
-from penncloud.services.collections.collections import Changes, etag_of
+from penncloud.services.collections.collections import Changes, Entry, etag_of
 from penncloud.web.dav.core.xml import PropertyChange, stored_element
 from penncloud.web.dav.homes.names import CAL
 from penncloud.web.dav.homes.properties import DISPLAY_NAME
@@ -53,6 +53,9 @@ class CalendarFolder(Folder):
 
     async def objects(self, names: Sequence[str]) -> list[Item]:
         return await self.view.get_many(names)
+
+    async def damaged_entry(self, name: str) -> Entry | None:
+        return await self.view.damaged_entry(name)
 
     async def changes(self, token: str, limit: int) -> Changes:
         return await self.view.changes(token, limit)

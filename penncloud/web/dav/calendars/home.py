@@ -176,7 +176,7 @@ class CalendarHome(Home[Folder]):
         for folder, members in groupby(unread, lambda each: each.folder):
             assert folder is not None
             by_name = {each.path[1]: each for each in members}
-            for stored in await folder.objects(list(by_name)):
+            for stored in await folder.readable_objects(list(by_name)):
                 by_name[stored.name].stored = stored
         return await super().prepare(resources, names)
 

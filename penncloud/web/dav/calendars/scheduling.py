@@ -46,6 +46,8 @@ def check_tag(request: WebRequest, node: Node[Folder] | None) -> bool:
     Raises WebError if it doesn't match.
     """
     expected = request.getHeader("if-schedule-tag-match")
+    if node and not node.is_collection and node.stored is None:
+        return expected is not None  # The tag of a damaged event is lost with it.
     if expected is not None and '"{}"'.format(expected.strip().strip('"')) != tag_of(node):
         raise WebError(412, "The event has been changed in the meantime.")
     return expected is not None

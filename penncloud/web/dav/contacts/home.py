@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from penncloud.services.base.fair_queue import QueueFull
 from penncloud.services.base.rights import Edit, Manage, NotAllowed, Read
-from penncloud.services.collections.collections import Changes, StoredObject
+from penncloud.services.collections.collections import Changes, Entry, StoredObject
 from penncloud.services.collections.store import AppProperties
 from penncloud.services.contacts.books import AddressBook
 from penncloud.services.contacts.large_cards import MAX_SENT_BYTES
@@ -46,6 +46,9 @@ class BookFolder(Folder):
     async def objects(self, names: Sequence[str]) -> list[StoredObject]:
         return await self.book.objects(names)
 
+    async def damaged_entry(self, name: str) -> Entry | None:
+        return await self.book.stored().damaged_entry(name)
+
     async def changes(self, token: str, limit: int) -> Changes:
         return await self.book.changes(token, limit)
 
@@ -67,7 +70,7 @@ class BookFolder(Folder):
         await self.book.require(Manage).remove()
 
 
-def _check_etag(etag: str | None, present: StoredObject | None) -> None:
+def _check_etag(etag: str | None, present: StoredObject | Entry | None) -> None:
     if etag is not None and etag != (present.etag if present else ""):
         raise WebError(412, "The contact has been changed in the meantime.")
 

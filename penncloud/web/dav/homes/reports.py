@@ -93,7 +93,7 @@ async def multiget(listing: ObjectListing, top: Node[Any], body: Element) -> Non
         with suppress(NoSuchCollection):
             folder = top.folder or await home.folder(key)
             for names in chunks(list(missing), _MULTIGET_OBJECTS):
-                for stored in await folder.objects(names):
+                for stored in await folder.readable_objects(names):
                     del missing[stored.name]
                     await listing.add(folder, stored)
         for address in missing.values():
@@ -178,6 +178,6 @@ async def _read(folder: Folder, entries: Sequence[Entry]) -> AsyncIterator[Store
         names.append(entry.name)
         size += entry.size
         if len(names) == _BATCH_OBJECTS or size > _BATCH_BYTES or entry is entries[-1]:
-            for stored in await folder.objects(names):
+            for stored in await folder.readable_objects(names):
                 yield stored
             names, size = [], 0

@@ -11,6 +11,7 @@ from typing import ClassVar, Final, Generic, Protocol, TypeVar
 from attrs import define, frozen
 from twisted.web.http import datetimeToString
 
+from penncloud.services.base.blobs import is_lost, skipping_lost
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.locks import Path
 from penncloud.services.cloud import Cloud
@@ -28,7 +29,7 @@ from penncloud.services.collections.collections import (
 )
 from penncloud.services.collections.store import AppProperties
 from penncloud.services.identity.quotas import Usage
-from penncloud.store.table import PAGE_CELLS
+from penncloud.store.table import PAGE_CELLS, StorageFailed
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 from penncloud.web.dav.core.addresses import Root
@@ -90,6 +91,16 @@ class Folder(ABC):
     async def objects(self, names: Sequence[str]) -> Sequence[Stored]:
         """Return the objects with these names, skipping any that don't exist."""
 
+    async def damaged_entry(self, name: str) -> Entry | None:
+        """Return what is known about an object if it is damaged."""
+        return None
+
+    async def readable_objects(self, names: Sequence[str]) -> Sequence[Stored]:
+        """Like `objects`, but skip a damaged object even if it is the only one."""
+        with skipping_lost():
+            return await self.objects(names)
+        return ()
+
     @abstractmethod
     async def changes(self, token: str, limit: int) -> Changes:
         """Return the changes since a sync token. See `Collections.changes`."""
@@ -121,7 +132,7 @@ class Node(Resource, Generic[F]):
 
     folder: F | None = None  # the collection itself, or that of the object
     size: int = 0
-    stored: Stored | None = None  # listings do not read it
+    stored: Stored | None = None  # not in listings, and not if it is damaged
     content: str | None = None  # as a report sends it
     is_altered: bool = False  # a client that has just stored it would read something else
 
@@ -239,9 +250,20 @@ class Home(ResourceTree[Node[F]]):
         folder = await self.folder(path[0])
         if len(path) == 1:
             return Node.of_folder(folder)
-        for stored in await folder.objects(path[1:]) if len(path) == 2 else ():
-            return Node.of_object(folder, stored)
+        if len(path) == 2 and (found := await self._find(folder, path[1])):
+            return found
         raise NoSuchCollection("there is nothing at this address")
+
+    async def _find(self, folder: F, name: str) -> Node[F] | None:
+        """Return an object. A damaged one raises StorageFailed if the request needs its content."""
+        try:
+            found = await folder.objects([name])
+        except StorageFailed as error:
+            is_enough = is_lost(error) and self.request.method in (b"PUT", b"DELETE", b"PROPFIND")
+            if is_enough and (entry := await folder.damaged_entry(name)):
+                return Node.of_entry(folder, entry)
+            raise
+        return Node.of_object(folder, found[0]) if found else None
 
     async def target(self, path: Path) -> Target[Node[F]] | None:
         folder = None
@@ -251,8 +273,7 @@ class Home(ResourceTree[Node[F]]):
             return Target(path, "", Node.of_folder(folder) if folder else None)
         if folder is None or len(path) > 2:
             return None
-        found = [Node.of_object(folder, each) for each in await folder.objects(path[1:])]
-        return _Place(path, folder.key, found[0] if found else None, folder)
+        return _Place(path, folder.key, await self._find(folder, path[1]), folder)
 
     async def members(
         self, collection: Node[F], cursor: str | None
