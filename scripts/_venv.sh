@@ -6,6 +6,7 @@
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 venv="$root/.venv"
 lock="$root/penncloud/constraints.txt"
+python_version=$(<"$root/.python-version")
 
 say() { printf '%s\n' "$*" >&2; }
 
@@ -25,17 +26,17 @@ conda_install() {
     command -v micromamba >/dev/null && micromamba create -y -q -p "$venv/$1" -c conda-forge "$1" >/dev/null
 }
 
-# Prints the interpreter for .venv: $PYTHON if it is set, otherwise the distribution's or the one on the PATH.
-# Distributions optimize their builds: Debian's is a third faster than a default build of pyenv.
+# Prints the interpreter for .venv: $PYTHON if it is set, otherwise the tested version or a later one.
+# Distributions optimize their builds, so theirs comes first: a default build of pyenv is a third slower.
 find_python() {
-    local candidate
-    for candidate in "${PYTHON:-/usr/bin/python3}" "${PYTHON:-python3}"; do
-        if "$candidate" -P -c 'import sys, venv; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
+    local candidate is_recent="import sys, venv; sys.exit(sys.version_info < (${python_version/./, }))"
+    for candidate in "${PYTHON:-/usr/bin/python$python_version}" "${PYTHON:-python$python_version}" "${PYTHON:-python3}"; do
+        if "$candidate" -P -c "$is_recent" 2>/dev/null; then
             printf '%s\n' "$candidate"
             return
         fi
     done
-    say "PennCloud needs Python 3.11 or newer as ${PYTHON:-python3}"
+    say "PennCloud needs Python $python_version or newer, as ${PYTHON:-python$python_version or python3}. See docs/running/install.md."
     return 1
 }
 
