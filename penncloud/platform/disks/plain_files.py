@@ -48,6 +48,8 @@ class PlainReadFile:
             raise DiskError(f"{self._path}: cannot read: {error.strerror}") from error
 
     def pread_cached(self, offset: int, size: int) -> bytes | None:
+        if not hasattr(os, "RWF_NOWAIT"):  # Python was built for an old C library.
+            return None
         buffer = _read_buffer(max(size, _READ_BYTES))[:size]
         try:
             found = os.preadv(self._fd, [buffer], offset, os.RWF_NOWAIT)
