@@ -17,6 +17,7 @@ from typing import Final, Generic, TypeVar
 import msgspec
 
 from penncloud.platform.cache import Cache
+from penncloud.platform.memory_files import create_memory_file
 
 _KEY_BYTES: Final = 32
 # A slot has the id of its key, a checksum, the length of the value, and the value.
@@ -38,7 +39,7 @@ _V = TypeVar("_V")
 
 def create_shared_memory() -> int:
     """Return the file descriptor of new memory for `SharedMemory`. Raises OSError."""
-    descriptor = os.memfd_create("penncloud-workers")
+    descriptor = create_memory_file("penncloud-workers")
     os.write(descriptor, os.urandom(_KEY_BYTES))
     os.ftruncate(descriptor, _KEY_BYTES + SLOTS * _SLOT_BYTES)
     return descriptor

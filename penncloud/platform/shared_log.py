@@ -14,6 +14,8 @@ from contextlib import suppress
 from hashlib import blake2s
 from typing import Final
 
+from penncloud.platform.memory_files import create_memory_file
+
 MAX_BYTES: Final = 64 * 1024 * 1024
 # Precedes each value: the hash of its key, its own hash, and its length.
 _HEADER: Final = struct.Struct("32s32sI")
@@ -21,7 +23,7 @@ _HEADER: Final = struct.Struct("32s32sI")
 
 def create_shared_log() -> int:
     """Return the file descriptor of a new file for `SharedLog`. Raises OSError."""
-    descriptor = os.memfd_create("penncloud-results")
+    descriptor = create_memory_file("penncloud-results")
     fcntl.fcntl(descriptor, fcntl.F_SETFL, os.O_APPEND)
     return descriptor
 

@@ -31,6 +31,15 @@ class PlainFilesTests(SynchronousTestCase):
         self.assertEqual(file.pread(len(content) - 3, 100), content[-3:])
         file.close()
 
+    def test_a_python_that_cannot_ask_the_page_cache_finds_nothing_in_it(self) -> None:
+        if hasattr(os, "RWF_NOWAIT"):
+            self.addCleanup(setattr, os, "RWF_NOWAIT", os.RWF_NOWAIT)
+            del os.RWF_NOWAIT
+        Path(self.path, "values").write_bytes(b"content")
+        file = self.files.open_read("values")
+        self.addCleanup(file.close)
+        self.assertIsNone(file.pread_cached(3, 4))
+
     def test_a_replaced_file_has_its_name_synced_after_its_content(self):
         path, synced = Path(self.path, "settings").resolve(), []
 
