@@ -197,7 +197,7 @@ class PartsTests(SpaceCase):
         self.fails(self.files.partial_uploads("bob").finish("up", ROOT, "f"), QuotaExceeded)
 
     def test_parts_can_replace_a_file_that_fills_the_quota_with_its_version(self) -> None:
-        self.save("full", bytes(50), bytes(50))
+        self.save("full", b"a" * 50, b"b" * 50)
         destination = self.run_now(find_destination(self.home.places, ROOT, "full"))
         self.run_now(self.send_parts("ann", [25, 25], destination))
         self.run_now(self.files.partial_uploads("ann").finish("up", ROOT, "full", overwrite=True))
