@@ -103,7 +103,8 @@ class DirectoryCommandTests(SynchronousTestCase):
         """The document has the keys that scripts rely on."""
         document = json.loads(self.run_command(show_status, "status", "--json"))
         self.assertEqual(
-            set(document), {"balanced", "nodes", "coordinators", "tablets", "machines", "survives"}
+            set(document),
+            {"balanced", "nodes", "coordinators", "tablets", "machines", "survives", "space"},
         )
         self.assertEqual(
             document["nodes"][2],
