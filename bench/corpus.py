@@ -83,7 +83,7 @@ def _template(head: bytes, body: bytes, replacements: dict[bytes, bytes]) -> byt
     head = _ID_FIELD.sub(lambda field: field[0].replace(b"<", b"<" + _REPETITION), head)
     head = re.sub(rb"(?im)^date:[^\r]*", b"Date: " + _DATE, head)
     words = body.split(b" ")
-    return head + b"\r\n\r\n" + b" ".join(map(replacements.get, words, words))
+    return head + b"\r\n\r\n" + b" ".join(map(replacements.get, words, words, strict=False))
 
 
 def _date_s(number: int) -> int:

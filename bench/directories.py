@@ -20,7 +20,7 @@ def temporary_directory(parent: str | None = None) -> Iterator[str]:
     with tempfile.TemporaryDirectory(prefix="penncloud-bench-", dir=parent) as name:
         try:
             yield name
-        except (Exception, SystemExit):
+        except Exception, SystemExit:
             for log in sorted([*Path(name).rglob("logs/*.log"), *Path(name).rglob("log")]):
                 text = log.read_text("utf-8", "replace") if log.is_file() else ""
                 for line in _PROBLEM.findall(text)[-_SHOWN_PER_LOG:]:

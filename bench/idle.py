@@ -127,7 +127,7 @@ def server_usage(servers: dict[str, int]) -> dict[str, Usage]:
     for path in Path("/proc").glob("[0-9]*/stat"):
         try:
             fields = path.read_text("utf-8", "replace").rpartition(")")[2].split()
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             continue
         pid = int(path.parent.name)
         children[int(fields[1])].append(pid)
@@ -146,7 +146,7 @@ def server_usage(servers: dict[str, int]) -> dict[str, Usage]:
 def _pss_mb(pid: int) -> float:
     try:
         text = Path(f"/proc/{pid}/smaps_rollup").read_text("utf-8")
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return 0.0
     line = next(line for line in text.splitlines() if line.startswith("Pss:"))
     return int(line.split()[1]) / 1024

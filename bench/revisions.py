@@ -89,5 +89,5 @@ def export(commit: str, directory: Path) -> None:
 def _git(*arguments: str) -> bytes:
     try:
         return subprocess.check_output(["git", *arguments], cwd=ROOT)
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         raise SystemExit(f"--against: git cannot read the commit {arguments[-1]}") from None

@@ -222,7 +222,7 @@ class Fetching(_Thunderbird):
             with self.lab.mailbox(self.user) as imap:
                 if imap.append("INBOX", "", "", self._message(name).encode())[0] != "OK":
                     return False
-        except (OSError, imaplib.IMAP4.error):
+        except OSError, imaplib.IMAP4.error:
             return False
         asked_at = time.monotonic()
 

@@ -171,7 +171,7 @@ class _Meter:
     def _time(self, request: Callable[[], object]) -> list[float]:
         began_s = self._processor_s()
         request()
-        return list(map(sub, self._processor_s(), began_s))
+        return list(map(sub, self._processor_s(), began_s, strict=False))
 
     def _cost(self, request: Callable[[], object]) -> list[float]:
         times_s = [self._time(request) for _ in range(_CALIBRATIONS)]
@@ -196,7 +196,7 @@ class _Meter:
             waits_s, own_s = [], 0.0
             for request, cost_s in cycle(zip(requests, costs_s, strict=True)):
                 if not self._is_alone:
-                    waits_s.append(list(map(sub, self._time(request), cost_s)))
+                    waits_s.append(list(map(sub, self._time(request), cost_s, strict=False)))
                     own_s += sum(cost_s)
                 if pipe.poll(None if self._is_alone else _GAP_S):
                     break

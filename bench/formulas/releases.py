@@ -64,7 +64,7 @@ def _agree(ours: Result, theirs: Result) -> bool:
         own = own[:1]
     elif len(ours.rows) != len(theirs.rows):
         return False
-    return len(own) == len(other) and all(map(_are_alike, own, other))
+    return len(own) == len(other) and all(map(_are_alike, own, other, strict=False))
 
 
 def _loses_value(ours: Result, theirs: Result) -> bool:

@@ -17,7 +17,6 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 from playwright.sync_api import Error as BrowserError
@@ -33,8 +32,6 @@ from penncloud.services.word import child
 from penncloud.services.word.findings import OVERRIDABLE
 from penncloud.services.word.protocol import Request, Response
 from tests.journeys.browser import Chromium, find_chromium
-
-_Stored = TypeVar("_Stored", bound=msgspec.Struct)
 
 
 class Session(msgspec.Struct):
@@ -115,7 +112,9 @@ def examine(editor: Editor, file: Path, output: Path, seed: int) -> Result:
     )
 
 
-def stored(path: Path, kind: type[_Stored], make: Callable[[], _Stored]) -> _Stored:
+def stored[Stored: msgspec.Struct](
+    path: Path, kind: type[Stored], make: Callable[[], Stored]
+) -> Stored:
     """Return what an earlier run has stored, or else make and store it."""
     if not path.exists():
         path.write_bytes(msgspec.json.encode(make()))

@@ -177,7 +177,7 @@ class AgentControl:
             viewing.addTimeout(CONNECT_TIMEOUT_S, self._environment.reactor)
         try:
             view = await viewing
-        except (Unavailable, DeferredTimeout):
+        except Unavailable, DeferredTimeout:
             last_known = [self._agents[node_id]] if node_id in self._agents else []
             others = [*self._fallback, *self._agents.values()]
             return list(dict.fromkeys(last_known + others))

@@ -512,5 +512,5 @@ async def has_login_page(reactor: Any, host: str, url: str) -> bool:
 
     try:
         return await Deferred.fromCoroutine(load()).addTimeout(_RESPONSE_TIMEOUT_S, reactor)
-    except (ConnectError, ResponseFailed, DeferredTimeout):
+    except ConnectError, ResponseFailed, DeferredTimeout:
         return False

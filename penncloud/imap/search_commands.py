@@ -202,7 +202,7 @@ def _parse_charset(arguments: Arguments) -> None:
     """Read the character set of the following strings. Raises Refused if it is not supported."""
     try:
         name = codecs.lookup(arguments.text()).name
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         name = ""
     # Clients that name US-ASCII also send UTF-8.
     name = "utf-8" if name == "ascii" else name

@@ -9,7 +9,7 @@ import os
 from collections import OrderedDict, defaultdict
 from collections.abc import Callable, Hashable
 from functools import lru_cache
-from typing import Any, Final, Generic, ParamSpec, Protocol, TypeVar, cast
+from typing import Any, Final, ParamSpec, Protocol, TypeVar, cast
 from weakref import WeakSet, ref
 
 from msgspec import Struct
@@ -26,9 +26,8 @@ MAX_BUDGET_BYTES: Final = 160 * 1024 * 1024
 # A full budget frees two such parts, so that the caches are rarely added up.
 _PARTS: Final = 256
 
-_K = TypeVar("_K", bound=Hashable)
-_V = TypeVar("_V")
-_P = ParamSpec("_P")
+V = TypeVar("V")
+P = ParamSpec("P")
 
 
 class Usage(Struct):
@@ -73,7 +72,7 @@ class Budget:
 _OF_PROCESS: Final = Budget.for_machine(usable_memory_bytes(), os.cpu_count() or 1)
 
 
-class Cache(Generic[_K, _V]):
+class Cache[K: Hashable, V]:
     """An LRU cache of at most `max_bytes`.
 
     A value is stored with the `version` of what it was made from, such as that of a cell, and is found only
@@ -91,13 +90,13 @@ class Cache(Generic[_K, _V]):
             budget.caches.add(self)
         self.size_bytes = 0
         self._max_bytes = max_bytes
-        self._entries: OrderedDict[_K, tuple[_V, object, int]] = OrderedDict()
+        self._entries: OrderedDict[K, tuple[V, object, int]] = OrderedDict()
         _caches.add(ref(self, _caches.discard))
 
     def __len__(self) -> int:
         return len(self._entries)
 
-    def get(self, key: _K, version: object = None) -> _V | None:
+    def get(self, key: K, version: object = None) -> V | None:
         entry = self._entries.get(key)
         if entry is None or entry[1] != version:
             self.lookups.misses += 1
@@ -106,7 +105,7 @@ class Cache(Generic[_K, _V]):
         self._entries.move_to_end(key)
         return entry[0]
 
-    def peek(self, key: _K) -> _V | None:
+    def peek(self, key: K) -> V | None:
         """Return a cached value or None, like `get`, but without counting a hit or miss.
 
         It is for a caller that checks the value itself, and counts the outcome in `lookups`.
@@ -117,7 +116,7 @@ class Cache(Generic[_K, _V]):
         self._entries.move_to_end(key)
         return entry[0]
 
-    def put(self, key: _K, value: _V, version: object = None, *, size_bytes: int = 0) -> None:
+    def put(self, key: K, value: V, version: object = None, *, size_bytes: int = 0) -> None:
         """Keep a value, unless it is larger than the cache. `size_bytes` is added to `ENTRY_BYTES`."""
         self.discard(key)
         size_bytes += ENTRY_BYTES
@@ -133,7 +132,7 @@ class Cache(Generic[_K, _V]):
         while self.size_bytes > max_bytes:
             self.size_bytes -= self._entries.popitem(last=False)[1][2]
 
-    def discard(self, key: _K) -> None:
+    def discard(self, key: K) -> None:
         if (entry := self._entries.pop(key, None)) is not None:
             self.size_bytes -= entry[2]
 
@@ -142,19 +141,19 @@ class Cache(Generic[_K, _V]):
         self.size_bytes = 0
 
 
-class Memoized(Protocol[_P, _V]):
-    __wrapped__: Callable[_P, _V]
+class Memoized(Protocol[P, V]):
+    __wrapped__: Callable[P, V]
 
-    def __call__(self, *args: _P.args, **kwargs: _P.kwargs) -> _V: ...
+    def __call__(self, *args: P.args, **kwargs: P.kwargs) -> V: ...
 
 
-def memoized(max_entries: int) -> Callable[[Callable[_P, _V]], Memoized[_P, _V]]:
+def memoized(max_entries: int) -> Callable[[Callable[P, V]], Memoized[P, V]]:
     """Like `functools.lru_cache`, for a function that lives as long as the process."""
 
-    def decorate(function: Callable[_P, _V]) -> Memoized[_P, _V]:
+    def decorate(function: Callable[P, V]) -> Memoized[P, V]:
         cached = lru_cache(max_entries)(function)
         _functions.append(cached)
-        return cast("Memoized[_P, _V]", cached)
+        return cast("Memoized[P, V]", cached)
 
     return decorate
 

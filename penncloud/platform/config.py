@@ -9,7 +9,7 @@ import math
 import re
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Annotated, Any, Final, Literal, TypeVar, get_args, get_origin
+from typing import Annotated, Any, Final, Literal, get_args, get_origin
 
 import msgspec
 
@@ -276,8 +276,6 @@ class Agent(Section, frozen=True, kw_only=True):
     stop_wait_s: float = 10.0
 
 
-_S = TypeVar("_S", bound=Section)
-
 SECTIONS: Mapping[str, type[Section]] = {
     "cluster": Cluster,
     "store": Store,
@@ -330,7 +328,7 @@ def check_sections(document: Mapping[str, Any], where: str) -> None:
                 warn(f"{place}: {problem}")
 
 
-def section(kind: type[_S], values: Any, where: str) -> _S:
+def section[S: Section](kind: type[S], values: Any, where: str) -> S:
     """Return a validated section. Raises ConfigurationError with a message that begins with `where`."""
     if kind is Cluster and "store" in values:
         raise ConfigurationError(f"{where}: unknown key `store`: use the section [store]")

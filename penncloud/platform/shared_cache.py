@@ -12,7 +12,7 @@ import weakref
 from collections import deque
 from collections.abc import Hashable
 from hashlib import blake2s
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -32,9 +32,6 @@ _WAYS: Final = 8
 # Fewer than the eight bytes of a signed file offset.
 _OFFSET_BYTES: Final = 7
 _MAX_OVERDUE_LOCKS: Final = 256
-
-_K = TypeVar("_K", bound=Hashable)
-_V = TypeVar("_V")
 
 
 def create_shared_memory() -> int:
@@ -60,7 +57,7 @@ class SharedMemory:
         """Lock a key unless another process has locked it. The kernel unlocks it if this process dies."""
         try:
             fcntl.lockf(self._descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, self._lock_offset(key))
-        except (BlockingIOError, PermissionError):
+        except BlockingIOError, PermissionError:
             return False
         return True
 
@@ -73,16 +70,16 @@ class SharedMemory:
         return int.from_bytes(digest.digest())
 
 
-class SharedCache(Generic[_K, _V]):
+class SharedCache[K: Hashable, V]:
     """Like `cache.Cache`, for small values of type `kind`. A new entry may evict a random other one."""
 
-    def __init__(self, memory: SharedMemory, name: str, kind: type[_V]) -> None:
+    def __init__(self, memory: SharedMemory, name: str, kind: type[V]) -> None:
         self._memory = memory.content
         self._secret = memory.key
         self._name = name
         self._decoder = msgspec.msgpack.Decoder(kind)
 
-    def get(self, key: _K, version: object = None) -> _V | None:
+    def get(self, key: K, version: object = None) -> V | None:
         for start in self._find(*self._locate(key)):
             entry = self._memory[start + _ID_BYTES : start + _SLOT_BYTES]
             checksum, rest = entry[:_CHECKSUM_BYTES], entry[_CHECKSUM_BYTES:]
@@ -91,7 +88,7 @@ class SharedCache(Generic[_K, _V]):
                 return self._decoder.decode(value)
         return None
 
-    def put(self, key: _K, value: _V, version: object = None) -> None:
+    def put(self, key: K, value: V, version: object = None) -> None:
         """Keep a value, unless it is too large."""
         encoded = msgspec.msgpack.encode(value)
         if len(encoded) > _MAX_VALUE_BYTES:
@@ -106,11 +103,11 @@ class SharedCache(Generic[_K, _V]):
         for start in targets or [evicted]:
             self._memory[start : start + len(slot)] = slot
 
-    def discard(self, key: _K) -> None:
+    def discard(self, key: K) -> None:
         for start in self._find(*self._locate(key)):
             self._memory[start : start + _ID_BYTES] = _FREE
 
-    def _locate(self, key: _K) -> tuple[bytes, range]:
+    def _locate(self, key: K) -> tuple[bytes, range]:
         """Return the id of a key, and the offsets of the slots that it can be in."""
         digest = self._digest(key)
         first_slot = int.from_bytes(digest[_ID_BYTES:]) % (SLOTS // _WAYS) * _WAYS
@@ -125,8 +122,8 @@ class SharedCache(Generic[_K, _V]):
         return blake2s(text, key=self._secret, digest_size=_CHECKSUM_BYTES).digest()
 
 
-def frontend_cache(
-    memory: SharedMemory | None, name: str, kind: type[_V], max_bytes: int
-) -> Cache[Hashable, _V] | SharedCache[Hashable, _V]:
+def frontend_cache[V](
+    memory: SharedMemory | None, name: str, kind: type[V], max_bytes: int
+) -> Cache[Hashable, V] | SharedCache[Hashable, V]:
     """Return a cache that all workers of a frontend share, or one of `max_bytes` outside a worker."""
     return Cache(name, max_bytes) if memory is None else SharedCache(memory, name, kind)

@@ -24,7 +24,6 @@ from typing import (
     ClassVar,
     Final,
     NamedTuple,
-    TypeVar,
     dataclass_transform,
     overload,
 )
@@ -32,9 +31,6 @@ from typing import (
 import msgspec
 from msgspec import inspect
 from msgspec.structs import asdict, astuple, replace
-
-_T = TypeVar("_T")
-_S = TypeVar("_S", bound="Stored")
 
 _MAX_SUBCLASSES: Final = 1000
 _SCALARS: Final = frozenset({str, bytes, int, float, bool, type(None)})
@@ -63,7 +59,7 @@ class Stored(msgspec.Struct, metaclass=_Meta, forbid_unknown_fields=True):
 
 
 @overload
-def decode_json(data: bytes | str, kind: type[_T]) -> _T: ...
+def decode_json[T](data: bytes | str, kind: type[T]) -> T: ...
 @overload
 def decode_json(data: bytes | str, kind: Any) -> Any: ...
 def decode_json(data: bytes | str, kind: Any) -> Any:
@@ -74,7 +70,7 @@ def decode_json(data: bytes | str, kind: Any) -> Any:
         return _decode_with_unknown(msgspec.json, data, kind)
 
 
-def decode_msgpack(data: bytes, kind: type[_T]) -> _T:
+def decode_msgpack[T](data: bytes, kind: type[T]) -> T:
     """Like `decode_json`, for MessagePack."""
     try:
         return msgspec.msgpack.decode(data, type=kind)
@@ -82,7 +78,7 @@ def decode_msgpack(data: bytes, kind: type[_T]) -> _T:
         return _decode_with_unknown(msgspec.msgpack, data, kind)
 
 
-def convert_input(document: Any, kind: type[_T]) -> _T:
+def convert_input[T](document: Any, kind: type[T]) -> T:
     """Like `msgspec.convert`, for a client's JSON. Unknown fields are deleted from `document`."""
     try:
         return msgspec.convert(document, kind)
@@ -92,7 +88,7 @@ def convert_input(document: Any, kind: type[_T]) -> _T:
 
 
 @overload
-def decode_input(data: bytes | str, kind: type[_T]) -> _T: ...
+def decode_input[T](data: bytes | str, kind: type[T]) -> T: ...
 @overload
 def decode_input(data: bytes | str, kind: Any) -> Any: ...
 def decode_input(data: bytes | str, kind: Any) -> Any:
@@ -117,7 +113,7 @@ def unknown_fields(value: Stored) -> dict[str, Any]:
     return dict(zip(names, astuple(value)[-len(names) :], strict=True)) if names else {}
 
 
-def keep_unknown(old: _S | None, new: _S) -> _S:
+def keep_unknown[S: "Stored"](old: S | None, new: S) -> S:
     """Return `new` with the unknown fields of `old`, for an edit that builds its result from scratch.
 
     This includes structs that are fields of both. The caller has to pair the items of lists and dicts.
@@ -132,10 +128,10 @@ def keep_unknown(old: _S | None, new: _S) -> _S:
     return _extend(replace(new, **nested), unknown_fields(old) | unknown_fields(new))
 
 
-def without_unknown(value: _T) -> _T:
+def without_unknown[T](value: T) -> T:
     """Return a value without unknown fields at any depth, for a response. They could be confidential."""
     if _has_seen_unknown() and _contains_unknown(value):
-        stripped: _T = _stripped(value)
+        stripped: T = _stripped(value)
         return stripped
     return value
 
@@ -218,13 +214,13 @@ def _declared_class(value: Stored) -> type[Any]:
     return type(value).__bases__[0] if value._unknown_names else type(value)
 
 
-def _extend(value: _S, unknown: dict[str, Any]) -> _S:
+def _extend[S: "Stored"](value: S, unknown: dict[str, Any]) -> S:
     if not unknown:
         return value
     declared: type = _declared_class(value)
     subclass = _subclass(declared, tuple(unknown))
     values = *known_fields(value).values(), *unknown.values()
-    extended: _S = subclass(**dict(zip(subclass.__struct_fields__, values, strict=True)))
+    extended: S = subclass(**dict(zip(subclass.__struct_fields__, values, strict=True)))
     return extended
 
 
@@ -244,10 +240,10 @@ class _Unknown(NamedTuple):
 _type_info: Final[Callable[[Any], inspect.Type]] = cache(inspect.type_info)
 
 
-def _decode_with_unknown(encoding: ModuleType, data: bytes | str, kind: type[_T]) -> _T:
+def _decode_with_unknown[T](encoding: ModuleType, data: bytes | str, kind: type[T]) -> T:
     document = encoding.decode(data)
     unknown = _extract(_type_info(kind), document, is_input=False)
-    value: _T = encoding.decode(encoding.encode(document), type=kind)
+    value: T = encoding.decode(encoding.encode(document), type=kind)
     return value if unknown is None else _attach(value, unknown)
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from twisted.internet.defer import Deferred
 from twisted.internet.endpoints import HostnameEndpoint, TCP4ClientEndpoint, TCP6ClientEndpoint
@@ -18,9 +18,6 @@ from penncloud.platform.tls import Roles, TlsEndpoint
 
 # Roles that accept internal connections.
 SERVERS: Final = frozenset(("coordinator", "storage", "agent"))
-
-
-_P = TypeVar("_P", bound=Protocol)
 
 
 def internal_endpoint(
@@ -53,7 +50,9 @@ def client_endpoint(reactor: Any, host: str, port: int, timeout_s: float) -> ISt
     return endpoint(reactor, normal_host(host), port, timeout=timeout_s)
 
 
-def connect(endpoint: IStreamClientEndpoint, build_protocol: Callable[[], _P]) -> Deferred[_P]:
+def connect[P: Protocol](
+    endpoint: IStreamClientEndpoint, build_protocol: Callable[[], P]
+) -> Deferred[P]:
     """Connect to the endpoint and fire with the connected protocol."""
     connecting: Deferred[Any] = endpoint.connect(_ClientFactory(build_protocol))
     return cancellable(connecting)
@@ -63,7 +62,7 @@ async def can_connect(reactor: Any, host: str, port: int, timeout_s: float) -> b
     """Return whether a port accepts a connection, which is closed at once."""
     try:
         connection = await connect(client_endpoint(reactor, host, port, timeout_s), Protocol)
-    except (ConnectError, ConnectingCancelledError, DNSLookupError, ValueError):
+    except ConnectError, ConnectingCancelledError, DNSLookupError, ValueError:
         return False
     assert connection.transport is not None
     connection.transport.loseConnection()

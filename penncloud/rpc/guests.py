@@ -8,7 +8,7 @@ With PostgreSQL, agents take the place of the coordinators.
 
 from __future__ import annotations
 
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 from cryptography import x509
@@ -37,8 +37,6 @@ MAX_GUESTS: Final = 32
 MAX_GUEST_BYTES: Final = 16 * 1024
 MAX_GUEST_S: Final = 30.0
 CONNECT_TIMEOUT_S: Final = 5.0
-
-_T = TypeVar("_T")
 
 
 class OtherCloud(RpcError):
@@ -121,15 +119,15 @@ class GuestTls:
         return SSL.Connection(context, None)
 
 
-async def call_as_guest(
+async def call_as_guest[T](
     environment: Environment,
     address: str,
     pin: bytes,
     message: msgspec.Struct,
-    answer: type[_T],
+    answer: type[T],
     *,
     role: str = "coordinator",
-) -> _T:
+) -> T:
     """Make one RPC call without a client certificate, verifying the server by its root CA's hash `pin`.
 
     The server is the one of `role` at host:port.
@@ -171,7 +169,7 @@ def _verify(chain: list[x509.Certificate], pin: bytes, role: str, now: float) ->
         own, *others = chain
         own.verify_directly_issued_by(next(one for one in others if pin_of(one) == pin))
         has_role = PeerName.of(own).role == role
-    except (StopIteration, ValueError, TypeError, InvalidSignature, InvalidName):
+    except StopIteration, ValueError, TypeError, InvalidSignature, InvalidName:
         has_role = False
     if not has_role:
         raise OtherCloud(f"it is no {role} of the cloud that has made the token")

@@ -106,7 +106,7 @@ class Content:
     """A message in the form for one server. `read` yields it in pieces, and can be called again."""
 
     size_bytes: int
-    read: Callable[[], AsyncGenerator[bytes, None]]
+    read: Callable[[], AsyncGenerator[bytes]]
     is_8bit: bool = False
     has_utf8_header: bool = False
 
@@ -129,7 +129,7 @@ class Transaction:
     def probe(cls, recipient: str) -> Transaction:
         """Return a transaction that ends after RCPT. Failures of earlier steps get the code 0."""
 
-        async def read() -> AsyncGenerator[bytes, None]:
+        async def read() -> AsyncGenerator[bytes]:
             yield b""
 
         async def prepare(_: Extensions) -> Content:

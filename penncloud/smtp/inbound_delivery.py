@@ -654,7 +654,7 @@ class IncomingMessage:
         finding = Deferred.fromCoroutine(delivery.dns.confirmed_name(self._envelope.client))
         try:
             return await finding.addTimeout(_CLIENT_NAME_TIMEOUT_S, delivery.environment.reactor)
-        except (LookupFailed, TimeoutError):
+        except LookupFailed, TimeoutError:
             return ""
 
     async def _new_entry(self, verdict: SenderVerdict, prefix_bytes: int) -> NewEntry:

@@ -148,7 +148,7 @@ class AccountClient:
                 endpoint = wrapClientTLS(tls, endpoint)
             try:
                 await connectProtocol(endpoint, session)
-            except (ConnectError, TimeoutError, OSError):
+            except ConnectError, TimeoutError, OSError:
                 continue
             return session
         raise TryLater(tr("the cloud cannot connect to {server}", server=str(servers.smtp)))

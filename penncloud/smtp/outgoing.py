@@ -32,7 +32,7 @@ LOOP_STATUS: Final = "5.4.6"
 
 _SIGNATURE: Final = re.compile(rb"(?im)^dkim-signature[ \t]*:")
 
-_Read = Callable[[], AsyncGenerator[bytes, None]]
+_Read = Callable[[], AsyncGenerator[bytes]]
 
 
 @frozen
@@ -184,7 +184,7 @@ def _own_results(fields: Sequence[bytes]) -> bytes:
     return value.strip() if name == b"Authentication-Results" else b""
 
 
-async def _with_prefix(prefix: bytes, read: _Read) -> AsyncGenerator[bytes, None]:
+async def _with_prefix(prefix: bytes, read: _Read) -> AsyncGenerator[bytes]:
     yield prefix
     async with aclosing(read()) as pieces:
         async for piece in pieces:

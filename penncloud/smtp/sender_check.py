@@ -294,7 +294,7 @@ class SenderCheck:
             return _PolicyLookup()
         try:
             policy = await self._limit_time(dmarc.find_policy(self._dns, domain))
-        except (LookupFailed, TimeoutError):
+        except LookupFailed, TimeoutError:
             return _PolicyLookup(has_failed=True)
         if policy is None and domain in map(_valid_domain, self._local_domains):
             # Without a policy of its own, a local domain is protected against forged mail, too.
@@ -328,7 +328,7 @@ class SenderCheck:
             aligning = dmarc.is_aligned(self._dns, domain, other, is_strict=is_strict)
             try:
                 return result if await self._limit_time(aligning) else "fail"
-            except (LookupFailed, TimeoutError):
+            except LookupFailed, TimeoutError:
                 return "temperror"
 
         results = await gather(align(*each) for each in identifiers)
@@ -349,7 +349,7 @@ class SenderCheck:
             await self._environment.run_in_thread(
                 verify, signature, self._fields, body, records[0], self._environment.now()
             )
-        except (LookupFailed, TimeoutError):
+        except LookupFailed, TimeoutError:
             return _DkimResult("temperror", "cannot look up the key", signature)
         except SignatureError as error:
             return _DkimResult(error.result, str(error), signature)

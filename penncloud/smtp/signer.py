@@ -61,7 +61,7 @@ class Sealer:
             await run_in_thread(chain.verify, header, body, keys, self._environment.now())
         except SignatureError:
             return arc.Arrival(chain, "fail", results)
-        except (LookupFailed, TimeoutError):
+        except LookupFailed, TimeoutError:
             return None  # "fail" would end a chain that the next server may be able to verify.
         return arc.Arrival(chain, "pass", results)
 

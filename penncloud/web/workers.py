@@ -145,7 +145,7 @@ class _WorkerProcess(Child):
         try:
             event = msgspec.json.decode(line, type=dict[str, Any])
             level = LogLevel.levelWithName(event["level"])
-        except (msgspec.MsgspecError, ValueError, KeyError):
+        except msgspec.MsgspecError, ValueError, KeyError:
             event = {"message": line.decode("utf-8", "replace")}
             level = LogLevel.warn
         text = "\n".join(filter(None, (event.get("message"), event.get("traceback"))))

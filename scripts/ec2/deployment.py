@@ -204,7 +204,7 @@ class Deployment:
             return
         try:
             status = json.loads(self.penncloud(inventory, "status --json", survivors[0]))
-        except (CommandFailed, ValueError):
+        except CommandFailed, ValueError:
             return  # There is no group yet, because the first `deploy` was interrupted.
         members = {each["id"] for each in status["coordinators"]}
         for machine in coordinators:

@@ -223,7 +223,7 @@ def _own_schema() -> Schema:
     for each in all_structs():
         try:
             info = inspect.type_info(each)
-        except (NameError, TypeError):  # msgspec cannot decode it, so it is not stored.
+        except NameError, TypeError:  # msgspec cannot decode it, so it is not stored.
             continue
         schema.describe(info.cls)
     return schema

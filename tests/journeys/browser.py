@@ -14,13 +14,11 @@ import shutil
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from playwright.sync_api import Browser, BrowserContext, Locator, Page, sync_playwright
 
 from tests.journeys.accessibility import find_faults
-
-_T = TypeVar("_T")
 
 # How long a step may take on a busy machine with two cores. A failing test waits for so long.
 PATIENCE_MS: Final = 30_000
@@ -166,9 +164,9 @@ class Chromium:
         self._playwright.stop()
 
 
-def wait_for(
-    page: Page, condition: Callable[[], _T | None], what: str, timeout_ms: int = PATIENCE_MS
-) -> _T:
+def wait_for[T](
+    page: Page, condition: Callable[[], T | None], what: str, timeout_ms: int = PATIENCE_MS
+) -> T:
     """Wait until `condition` returns a true value, and return it."""
     deadline = time.monotonic() + timeout_ms / 1000
     while not (found := condition()):

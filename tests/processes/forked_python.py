@@ -73,7 +73,7 @@ class ForkedPython(subprocess.Popen[Any]):
             self._replies.settimeout(timeout and max(timeout, 0))
             try:
                 self.returncode = self._read_reply()
-            except (TimeoutError, BlockingIOError):
+            except TimeoutError, BlockingIOError:
                 raise subprocess.TimeoutExpired(self.args, timeout or 0) from None
             self._replies.close()
         return self.returncode

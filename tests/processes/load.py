@@ -66,7 +66,7 @@ class Load:
             try:
                 reader, writer = streams
                 keep = await self._request(reader, writer, keep_alive)
-            except (OSError, asyncio.IncompleteReadError):
+            except OSError, asyncio.IncompleteReadError:
                 self.results["aborted"] += 1
                 keep = False
             if not keep:

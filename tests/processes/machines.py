@@ -175,7 +175,7 @@ class Load:
                         machine.host, machine.smtp_port, "user.test", _TIMEOUT_S
                     ) as smtp:
                         smtp.sendmail("", self._address, f"Subject: {name}\r\n\r\n{name}\r\n")
-            except (RequestFailed, OSError):
+            except RequestFailed, OSError:
                 continue
             self.acknowledged[kind].append(name)
 

@@ -224,7 +224,7 @@ class MailTests(MailTestCase):
         def deliver(number: int) -> None:
             try:
                 self.deliver("bob@penncloud", f"n{number}")
-            except (smtplib.SMTPException, OSError):
+            except smtplib.SMTPException, OSError:
                 return
             accepted.append(f"n{number}")
 

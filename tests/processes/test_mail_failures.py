@@ -88,7 +88,7 @@ def _deliver(number: int, ports: list[int]) -> None:
             with smtplib.SMTP("127.0.0.1", random.choice(ports), timeout=PATIENCE_S) as client:
                 client.sendmail("friend@example.org", ["ada@penncloud"], content)
                 return
-        except (OSError, smtplib.SMTPException):
+        except OSError, smtplib.SMTPException:
             if time.monotonic() > deadline:
                 raise
             time.sleep(0.1)

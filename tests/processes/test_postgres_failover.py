@@ -122,9 +122,9 @@ class FailoverTests(TestCase):
             return [len(each.confirmed) for each in writers] + [x.counts()[0] for x in checked]
 
         more = [MIN_CONFIRMED] * len(writers) + [MIN_DONE] * len(checked)
-        goals = list(map(operator.add, counts(), more))
+        goals = list(map(operator.add, counts(), more, strict=False))
         deadline = time.monotonic() + PATIENCE_S
-        while any(map(operator.lt, counts(), goals)):
+        while any(map(operator.lt, counts(), goals, strict=False)):
             errors = [each.errors for each in writers]
             self.assertLess(time.monotonic(), deadline, f"{counts()} instead of {goals}: {errors}")
             await self.sleep(0.2)

@@ -59,7 +59,7 @@ class SecurityTests(SynchronousTestCase):
             ):
                 connection.sendall(data)
                 return connection.recv(1024)
-        except (ssl.SSLError, ConnectionError):
+        except ssl.SSLError, ConnectionError:
             return b""
 
     def request_without_tls(self, port: int, data: bytes) -> bytes:

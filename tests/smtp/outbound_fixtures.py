@@ -39,7 +39,7 @@ def transaction_to(
     content: bytes = b"Subject: s\r\n\r\nx\r\n",
     chunk_size: int = 3,
 ) -> Transaction:
-    async def read() -> AsyncGenerator[bytes, None]:
+    async def read() -> AsyncGenerator[bytes]:
         for start in range(0, len(content), chunk_size):
             yield content[start : start + chunk_size]
 

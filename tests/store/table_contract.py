@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Awaitable
 from types import SimpleNamespace
-from typing import Any, TypeVar
+from typing import Any
 
 from twisted.internet import reactor
 from twisted.internet.defer import Deferred, gatherResults
@@ -43,10 +43,8 @@ from tests.harness.checkers.workload import Access, User
 from tests.harness.checkers.workloads import Registers
 from tests.harness.environment import environment
 
-_E = TypeVar("_E", bound=BaseException)
 
-
-async def raised(kind: type[_E], call: Awaitable[Any]) -> _E:
+async def raised[E: BaseException](kind: type[E], call: Awaitable[Any]) -> E:
     """Await a call that must raise an error of this kind, and return the error."""
     try:
         result = await call

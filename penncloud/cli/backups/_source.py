@@ -52,7 +52,7 @@ async def shares_disk(
             async with started(get_directory(arguments, environment, cluster)) as directory:
                 view = await directory.view()
         return get_host(arguments, cluster).shares_disk(target, view)
-    except (PennCloudError, OSError):  # The backup does not depend on the answer.
+    except PennCloudError, OSError:  # The backup does not depend on the answer.
         return None
 
 

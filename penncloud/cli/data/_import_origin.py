@@ -65,7 +65,7 @@ def run_origin(
                     "Give the cloud more disk space, and run the command again for the rest."
                 )
                 raise
-            except (TryLater, Unavailable):
+            except TryLater, Unavailable:
                 output.print("Run the command again later for the rest.")
                 raise
             finally:

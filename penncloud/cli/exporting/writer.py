@@ -109,7 +109,7 @@ class Writer:
         if has_begun:
             output.begin(key, file, record)
         if content is not None:
-            pieces: AsyncGenerator[bytes | Bookmark, None]
+            pieces: AsyncGenerator[bytes | Bookmark]
             pieces = remains(content, file.size, on_loss, record.written_bytes)
             async with aclosing(pieces):
                 async for piece in pieces:

@@ -100,7 +100,7 @@ def _confirm() -> bool:
         signal.signal(number, signal.default_int_handler)
     try:
         return ask("Restore it, and lose these changes? Type yes", "no").lower() == "yes"
-    except (EOFError, KeyboardInterrupt):
+    except EOFError, KeyboardInterrupt:
         return False
 
 

@@ -39,7 +39,7 @@ async def _view_in_time(environment: Environment, directory: ServerDirectory) ->
     try:
         viewing = Deferred.fromCoroutine(directory.view())
         return await viewing.addTimeout(_TIMEOUT_S, environment.reactor)
-    except (Unavailable, DeferredTimeout):
+    except Unavailable, DeferredTimeout:
         return None
 
 

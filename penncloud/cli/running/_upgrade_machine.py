@@ -45,8 +45,7 @@ from penncloud.store.client.connect import started
 from penncloud.store.coordinator.machines import machine_of
 from penncloud.store.table import Unavailable
 
-_T = TypeVar("_T")
-_P = TypeVar("_P", bound=Procedure)
+P = TypeVar("P", bound=Procedure)
 
 
 def with_environment(
@@ -137,8 +136,8 @@ class Machine:
             yield Installations(self.first, self.uid, self.programs, report, Path(name))
 
     def procedure(
-        self, kind: type[_P], observer: Observer, installations: Installations | None = None
-    ) -> _P:
+        self, kind: type[P], observer: Observer, installations: Installations | None = None
+    ) -> P:
         given = self.arguments
         return kind(
             observer,
@@ -172,9 +171,9 @@ def not_running(place: Path) -> Unavailable:
     )
 
 
-async def interruptible(
-    environment: Environment, procedure: Procedure, step: Coroutine[Any, Any, _T]
-) -> _T:
+async def interruptible[T](
+    environment: Environment, procedure: Procedure, step: Coroutine[Any, Any, T]
+) -> T:
     """Run a step of an upgrade or rollback. Signals cancel it, unless the release is being switched."""
 
     def interrupt() -> None:

@@ -195,7 +195,7 @@ def _ask(question: str) -> bool:
     handler = signal.signal(signal.SIGINT, signal.default_int_handler)
     try:
         return input(f"{question} [y/N] ").strip().lower() in ("y", "yes")
-    except (EOFError, KeyboardInterrupt):
+    except EOFError, KeyboardInterrupt:
         raise PennCloudError("nothing was changed") from None
     finally:
         signal.signal(signal.SIGINT, handler)

@@ -213,7 +213,7 @@ async def _restore(arguments: argparse.Namespace, environment: Environment) -> N
     report(f"Restoring {backup.name}; this can take long")
     try:
         await restoration.restore(backup, arguments.start_timeout)
-    except (PennCloudError, OSError):
+    except PennCloudError, OSError:
         await restoration.discard()
         raise
     aside = aside_directory(layout, environment.now())

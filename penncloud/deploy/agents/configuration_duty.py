@@ -394,7 +394,7 @@ class ConfigurationDuty:
             return await Deferred.fromCoroutine(self._cloud.view()).addTimeout(
                 timeout_s, self._clock
             )
-        except (Unavailable, DeferredTimeout):
+        except Unavailable, DeferredTimeout:
             return ClusterView([], [], [])
 
 

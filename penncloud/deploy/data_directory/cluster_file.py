@@ -139,7 +139,7 @@ def read(layout: Layout) -> ClusterFile | None:
     """Read the file. Return None if it is missing. Raises ConfigurationError if it is invalid."""
     try:
         return msgspec.json.decode(layout.cluster_file.read_bytes(), type=ClusterFile)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
     except OSError as error:
         raise ConfigurationError(f"{layout.cluster_file}: {error.strerror}") from error

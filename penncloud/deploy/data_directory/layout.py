@@ -132,6 +132,6 @@ class Layout:
         """Return the pid of the agent that has locked the directory last."""
         try:
             text = self.lock.read_text("ascii").strip()
-        except (OSError, UnicodeDecodeError):
+        except OSError, UnicodeDecodeError:
             return None
         return int(text) if text.isdecimal() else None

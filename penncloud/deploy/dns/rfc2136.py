@@ -52,7 +52,7 @@ def parse_key(text: str) -> dns.tsig.Key:
     try:
         secret = base64.b64decode("".join(fields["secret"].split()), validate=True)
         return dns.tsig.Key(fields["key"], secret, _ALGORITHMS[fields["algorithm"].lower()])
-    except (KeyError, ValueError, dns.exception.DNSException):
+    except KeyError, ValueError, dns.exception.DNSException:
         if lookalike := first_lookalike(text.replace("\r", "")):
             raise ConfigurationError(
                 tr("the key is not as tsig-keygen writes it: it has {problem}", problem=lookalike)

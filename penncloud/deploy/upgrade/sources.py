@@ -100,7 +100,7 @@ def _git_url(text: str) -> str:
 def _check_checkout(path: Path) -> None:
     try:
         name = tomllib.loads((path / "pyproject.toml").read_text("utf-8"))["project"]["name"]
-    except (FileNotFoundError, KeyError, TypeError):
+    except FileNotFoundError, KeyError, TypeError:
         name = ""
     except (OSError, ValueError) as error:
         raise ConfigurationError(f"cannot read {path}/pyproject.toml: {error}") from error

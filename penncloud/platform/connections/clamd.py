@@ -26,7 +26,7 @@ _TOO_LONG: Final = "INSTREAM size limit exceeded"
 _EXCEEDED: Final = "Heuristics.Limits.Exceeded"
 
 # Yields a content from its beginning, in pieces of a bounded size.
-Content = Callable[[], AsyncGenerator[bytes, None]]
+Content = Callable[[], AsyncGenerator[bytes]]
 
 
 class ClamdFailed(PennCloudError):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterator
 from ipaddress import IPv4Address, IPv6Address, ip_network
-from typing import Final, Generic, TypeVar
+from typing import Final, TypeVar
 
 from attrs import define, field
 
@@ -34,7 +34,7 @@ def client_key(address: str) -> str:
 
 
 @define
-class _Client(Generic[C]):
+class _Client[C: Hashable]:
     """The connection count and idle connections of one client, with the longest idle first."""
 
     key: tuple[str, str]  # address and user
@@ -43,7 +43,7 @@ class _Client(Generic[C]):
     spare: dict[C, None] = field(factory=dict)
 
 
-class ConnectionTable(Generic[C]):
+class ConnectionTable[C: Hashable]:
     """Limits the number of connections, in total and per client.
 
     Beyond a limit, the connection that has been silent for the longest time is closed, so idle

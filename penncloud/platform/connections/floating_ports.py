@@ -41,7 +41,7 @@ def announce_floating(directory: Path, address: str) -> None:
 def _read(directory: Path) -> str:
     try:
         return (directory / _FILE).read_text("ascii")
-    except (FileNotFoundError, UnicodeDecodeError):
+    except FileNotFoundError, UnicodeDecodeError:
         return ""
 
 

@@ -62,7 +62,7 @@ class Devices:
             if (one.kind in _NETWORK) != (other.kind in _NETWORK):
                 return False
             disks, other_disks = self._disks_of(one), self._disks_of(other)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
         if disks & other_disks:
             return True

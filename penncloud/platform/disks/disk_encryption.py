@@ -42,7 +42,7 @@ class DiskEncryption:
         path = Path(os.path.realpath(directory))
         try:
             return _has_fscrypt(path) or self._covers_mount(Devices(self._root).mount_of(path))
-        except (OSError, ValueError, subprocess.SubprocessError):
+        except OSError, ValueError, subprocess.SubprocessError:
             return None
 
     def _covers_mount(self, mount: Mount) -> bool | None:

@@ -374,7 +374,7 @@ class RealDisk:
         self.check()
         try:
             yield os.path.join(self.directory, path)
-        except (FileNotFoundError, FileExistsError):
+        except FileNotFoundError, FileExistsError:
             raise
         except OSError as error:
             if error.errno in NO_SPACE:

@@ -11,14 +11,13 @@ If an older release changes such a text and keeps the wordings, the new text sim
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, Final, Literal, TypeVar
+from typing import Any, Final, Literal
 
 import msgspec
 
 from penncloud.platform.i18n.messages import Message, Wording
 from penncloud.platform.stored import decode_json
 
-_T = TypeVar("_T")
 _FIELD: Final = "_wordings"
 
 
@@ -34,7 +33,7 @@ class Wordings(dict[str, Wording]):
         return str(value)
 
 
-def with_messages(value: _T, wordings: object) -> _T:
+def with_messages[T](value: T, wordings: object) -> T:
     """Return a value that was just decoded, with messages for its strings that have a wording.
 
     `wordings` is the untyped form of `Wordings`. Those of an unknown format, from a later release, are
@@ -46,7 +45,7 @@ def with_messages(value: _T, wordings: object) -> _T:
         known = msgspec.convert(wordings, dict[str, Wording])
     except msgspec.ValidationError:
         return value
-    restored: _T = _restored(value, known)
+    restored: T = _restored(value, known)
     return restored
 
 
@@ -74,7 +73,7 @@ def encode_worded(value: msgspec.Struct, order: Literal["sorted"] | None = None)
     return msgspec.json.encode(document, order=order)
 
 
-def decode_worded(data: bytes, kind: type[_T]) -> _T:
+def decode_worded[T](data: bytes, kind: type[T]) -> T:
     """Like `decode_json`, for the result of `encode_worded`. Raises msgspec.DecodeError."""
     if _FIELD.encode() not in data:
         return decode_json(data, kind)

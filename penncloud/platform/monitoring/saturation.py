@@ -41,7 +41,7 @@ def runnable_seconds(statistics: Path = Path("/proc/thread-self/schedstat")) -> 
     """
     try:
         waiting_ns = int(statistics.read_text().split()[1])
-    except (OSError, ValueError, IndexError):  # Not every kernel has these statistics.
+    except OSError, ValueError, IndexError:  # Not every kernel has these statistics.
         waiting_ns = 0
     return time.thread_time() + waiting_ns / 1e9
 

@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from typing import TypeVar
 
 from twisted.internet.defer import CancelledError, Deferred
 from twisted.python.failure import Failure
 
-_T = TypeVar("_T")
 
-
-async def next_or_none(items: AsyncIterator[_T]) -> _T | None:
+async def next_or_none[T](items: AsyncIterator[T]) -> T | None:
     """Return the next item, or None at the end.
 
     `anext(items, None)` does not work with Twisted: if the iterator waits for a Deferred whose result is a
@@ -23,7 +20,7 @@ async def next_or_none(items: AsyncIterator[_T]) -> _T | None:
         return None
 
 
-def cancellable(operation: Deferred[_T]) -> Deferred[_T]:
+def cancellable[T](operation: Deferred[T]) -> Deferred[T]:
     """Wrap `operation` so that cancelling it always fails with CancelledError.
 
     Twisted's clients report a cancellation as a network error, for example as DNSLookupError while they
@@ -31,12 +28,12 @@ def cancellable(operation: Deferred[_T]) -> Deferred[_T]:
     """
     is_cancelled = False
 
-    def cancel(_: Deferred[_T]) -> None:
+    def cancel(_: Deferred[T]) -> None:
         nonlocal is_cancelled
         is_cancelled = True
         operation.cancel()
 
-    def finish(outcome: _T | Failure) -> None:
+    def finish(outcome: T | Failure) -> None:
         if result.called:
             return  # `operation` has not ended immediately when it was cancelled.
         if isinstance(outcome, Failure):
@@ -44,6 +41,6 @@ def cancellable(operation: Deferred[_T]) -> Deferred[_T]:
         else:
             result.callback(outcome)
 
-    result: Deferred[_T] = Deferred(cancel)
+    result: Deferred[T] = Deferred(cancel)
     operation.addBoth(finish)
     return result

@@ -4,29 +4,27 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Coroutine
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from twisted.internet.defer import Deferred, succeed
 from twisted.python.failure import Failure
 
 CALL_TIMEOUT_S: Final = 60.0
 
-_T = TypeVar("_T")
 
-
-class CachedCall(Generic[_T]):
+class CachedCall[T]:
     """A cached async call, repeated on demand once its result is stale. At most one call runs at a time.
 
     `outcome` is None before the first call has ended.
     """
 
-    def __init__(self, clock: Any, call: Callable[[], Coroutine[Any, Any, _T]]) -> None:
+    def __init__(self, clock: Any, call: Callable[[], Coroutine[Any, Any, T]]) -> None:
         self._clock = clock
         self._call = call
         self._started_s = self._ended_s = -math.inf
         self._is_running = False
         self._waiting: list[Deferred[None]] = []
-        self.outcome: _T | Failure | None = None
+        self.outcome: T | Failure | None = None
 
     @property
     def age_s(self) -> float:
@@ -51,7 +49,7 @@ class CachedCall(Generic[_T]):
             ended.addTimeout(left_s, self._clock, onTimeoutCancel=lambda *_: None)
         return ended
 
-    async def get(self, keep_s: float) -> _T:
+    async def get(self, keep_s: float) -> T:
         """Return the function's result, or raise its error, from a call at most `keep_s` seconds old."""
         await self.refresh(keep_s)
         if isinstance(self.outcome, Failure):
@@ -59,7 +57,7 @@ class CachedCall(Generic[_T]):
         assert self.outcome is not None
         return self.outcome
 
-    def _end(self, outcome: _T | Failure) -> None:
+    def _end(self, outcome: T | Failure) -> None:
         self.outcome, self._ended_s, self._is_running = outcome, self._clock.seconds(), False
         waiting = self._waiting  # A waiter can start the next call, which has a new list.
         while waiting:

@@ -17,7 +17,7 @@ def pieces_of(data: bytes) -> Iterator[bytes]:
     return (data[start : start + PIECE_BYTES] for start in range(0, len(data), PIECE_BYTES))
 
 
-async def stream_of(*contents: bytes) -> AsyncGenerator[bytes, None]:
+async def stream_of(*contents: bytes) -> AsyncGenerator[bytes]:
     """Yield contents from memory in pieces, for a function that reads a stream."""
     for content in contents:
         for piece in pieces_of(content):

@@ -22,13 +22,11 @@ from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import copy_context
 from itertools import islice
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from twisted.internet.defer import Deferred
 
 from penncloud.platform.environment import Environment
-
-_T = TypeVar("_T")
 
 SLICE_S: Final = 0.001
 # If the reactor is never idle, long work continues after this time, and gets this share of it.
@@ -61,7 +59,7 @@ class Pace:
             self._end_s = self._seconds() + SLICE_S
 
 
-async def paced(environment: Environment, items: Iterable[_T]) -> AsyncIterator[_T]:
+async def paced[T](environment: Environment, items: Iterable[T]) -> AsyncIterator[T]:
     """Yield the items, letting other requests run after each time slice. A single item never waits."""
     pace = Pace(environment, free_steps=1)
     for item in items:
@@ -69,7 +67,7 @@ async def paced(environment: Environment, items: Iterable[_T]) -> AsyncIterator[
         yield item
 
 
-async def threaded(environment: Environment, items: Iterable[_T]) -> AsyncIterator[_T]:
+async def threaded[T](environment: Environment, items: Iterable[T]) -> AsyncIterator[T]:
     """Iterate over a slow generator in a thread, and yield its items without blocking the reactor.
 
     Unlike with `paced`, single steps of the generator can be long.
@@ -80,56 +78,56 @@ async def threaded(environment: Environment, items: Iterable[_T]) -> AsyncIterat
             yield item
 
 
-async def threaded_if_large(
-    environment: Environment, function: Callable[[bytes], _T], data: bytes
-) -> _T:
+async def threaded_if_large[T](
+    environment: Environment, function: Callable[[bytes], T], data: bytes
+) -> T:
     """Call a function on some bytes: in a thread, unless they are so few that the hop would cost more."""
     if len(data) <= _MAX_DIRECT_BYTES:
         return function(data)
     return await environment.run_in_thread(function, data)
 
 
-def chunks(items: Iterable[_T], size: int = CHUNK_ITEMS) -> Iterator[list[_T]]:
+def chunks[T](items: Iterable[T], size: int = CHUNK_ITEMS) -> Iterator[list[T]]:
     """Yield the items in lists. Use it with `paced` if an item takes only about a microsecond."""
     remaining = iter(items)
     while chunk := list(islice(remaining, size)):
         yield chunk
 
 
-async def paced_list(environment: Environment, items: Iterable[_T]) -> list[_T]:
+async def paced_list[T](environment: Environment, items: Iterable[T]) -> list[T]:
     """Collect items into a list, letting other requests run in between. Each item must be quick to get."""
-    found: list[_T] = []
+    found: list[T] = []
     async for chunk in paced(environment, chunks(items)):
         found += chunk
     return found
 
 
-async def paced_filter(
-    environment: Environment, is_wanted: Callable[[_T], object], items: Iterable[_T]
-) -> list[_T]:
+async def paced_filter[T](
+    environment: Environment, is_wanted: Callable[[T], object], items: Iterable[T]
+) -> list[T]:
     """Return the items that pass a quick test, letting other requests run in between."""
-    found: list[_T] = []
+    found: list[T] = []
     async for chunk in paced(environment, chunks(items)):
         found += filter(is_wanted, chunk)
     return found
 
 
-async def paced_sorted(
+async def paced_sorted[T](
     environment: Environment,
-    items: Iterable[_T],
-    key: Callable[[_T], Any] | None = None,
+    items: Iterable[T],
+    key: Callable[[T], Any] | None = None,
     *,
     reverse: bool = False,
-) -> list[_T]:
+) -> list[T]:
     """Sort like `sorted`, but in chunks, letting other requests run in between."""
     order: dict[str, Any] = {"key": key, "reverse": reverse}
     runs = [sorted(chunk, **order) async for chunk in paced(environment, chunks(items))]
     return runs[0] if len(runs) == 1 else await paced_list(environment, heapq.merge(*runs, **order))
 
 
-def sorted_in_runs(
-    items: Iterable[_T], key: Callable[[_T], Any], *, reverse: bool = False
-) -> list[_T]:
+def sorted_in_runs[T](
+    items: Iterable[T], key: Callable[[T], Any], *, reverse: bool = False
+) -> list[T]:
     """Sort in a thread. A single call of `sorted` would hold the interpreter's lock until it ends."""
     runs = [sorted(chunk, key=key, reverse=reverse) for chunk in chunks(items, 2 * CHUNK_ITEMS)]
     return runs[0] if len(runs) == 1 else list(heapq.merge(*runs, key=key, reverse=reverse))

@@ -6,18 +6,15 @@ from collections import deque
 from collections.abc import Generator
 from concurrent.futures import ThreadPoolExecutor
 from itertools import islice
-from typing import TypeVar
-
-_T = TypeVar("_T")
 
 
-def prefetched(items: Generator[_T, None, None], count: int) -> Generator[_T, None, None]:
+def prefetched[T](items: Generator[T], count: int) -> Generator[T]:
     """Yield the items and the exception of a generator that a thread runs `count` items ahead.
 
     Waiting for an item blocks. Close the result before anything else uses the generator's objects.
     """
 
-    def take() -> list[_T]:
+    def take() -> list[T]:
         return list(islice(items, 1))
 
     with ThreadPoolExecutor(1) as thread:

@@ -174,7 +174,7 @@ class CertificateAuthority:
         """Return a certificate (PEM) for a key that was made elsewhere, see `public_bytes`."""
         try:
             key = serialization.load_der_public_key(public_key)
-        except (ValueError, UnsupportedAlgorithm):
+        except ValueError, UnsupportedAlgorithm:
             key = None
         if not isinstance(key, ec.EllipticCurvePublicKey) or key.curve.name != ec.SECP256R1.name:
             raise ConfigurationError(f"{name.id}: not a public key of the curve P-256")

@@ -40,6 +40,6 @@ class CertificateMetrics(Collector):
 def _ends(path: str) -> list[float]:
     try:
         certificates = x509.load_pem_x509_certificates(Path(path).read_bytes())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return []  # The server goes on with what it has loaded, and logs the error.
     return [each.not_valid_after_utc.timestamp() for each in certificates]

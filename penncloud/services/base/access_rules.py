@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Mapping
-from typing import Any, Generic, TypeVar
+from typing import Any, TypeVar
 
 import msgspec
 from attrs import define, field, frozen
@@ -20,8 +20,7 @@ from penncloud.services.base.records import RowKind
 from penncloud.services.base.strictness import stricter, strictness_of
 from penncloud.store.table import PutCell, Table
 
-_V = TypeVar("_V")
-_S = TypeVar("_S", bound=msgspec.Struct)
+S = TypeVar("S", bound=msgspec.Struct)
 # Returns the name that an owner's item with this id has in the backup, or "".
 ItemNamer = Callable[["Comparison", str, str], Awaitable[str]]
 
@@ -91,8 +90,8 @@ class Comparison:
         return True
 
     def restrict(
-        self, saved: _S, present: _S, kind: str, name: str, texts: Mapping[str, str], **kinds: str
-    ) -> _S:
+        self, saved: S, present: S, kind: str, name: str, texts: Mapping[str, str], **kinds: str
+    ) -> S:
         """Return the `stricter` record, and report each of its changed fields with its entry in `texts`.
 
         `kinds` has the fields that `--reopen` selects by another kind.
@@ -110,7 +109,7 @@ class Comparison:
 
 
 @define
-class Difference(Generic[_V]):
+class Difference[V]:
     """A cell that differs between the backup (`saved`) and the running cloud (`present`).
 
     `present` is None if the cell is gone. `saved` is None only for a rule that `sees_new`.
@@ -123,12 +122,12 @@ class Difference(Generic[_V]):
     comparison: Comparison
     owner: str
     key: str
-    saved: _V
-    present: _V | None
+    saved: V
+    present: V | None
     counts: Counter[str] = field(factory=Counter)
     new_cells: list[PutCell] = field(factory=list)
 
-    def choose(self, closed: _V | None, kind: str, name: str, text: str) -> _V | None:
+    def choose(self, closed: V | None, kind: str, name: str, text: str) -> V | None:
         """Return the `closed` value and record why, unless it is the saved one or is to be reopened."""
         if closed == self.saved or not self.comparison.keeps_closed(kind, name, text):
             return self.saved
@@ -153,7 +152,7 @@ class AccessRule:
     name_item: ItemNamer | None = None
 
 
-async def keep_present(cell: Difference[_V]) -> _V | None:
+async def keep_present[V](cell: Difference[V]) -> V | None:
     """Keep the running cloud's value of a cell that cannot give access."""
     return cell.saved if cell.present is None else cell.present
 

@@ -139,7 +139,7 @@ def skipping_lost() -> _SkippingLost:
     return _SkippingLost()
 
 
-async def is_readable(content: AsyncGenerator[bytes, None]) -> bool:
+async def is_readable(content: AsyncGenerator[bytes]) -> bool:
     """Read a content to its end, and return whether none of it is lost."""
     with skipping_lost():
         async with contextlib.aclosing(content):
@@ -612,7 +612,7 @@ class Blobs:
 
     async def read(
         self, ref: BlobRef, offset: int = 0, length: int | None = None
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """Yield `length` bytes from `offset` on (None: up to the end), in pieces of at most one chunk.
 
         The next chunks are read in advance. Use `contextlib.aclosing` to cancel that when leaving early.

@@ -7,7 +7,7 @@ import functools
 from collections.abc import AsyncIterator, Callable, Coroutine, Hashable, Iterable
 from contextvars import copy_context
 from itertools import islice
-from typing import Any, Final, ParamSpec, TypeVar
+from typing import Any, Final
 
 from twisted.internet.defer import Deferred, DeferredList, DeferredSemaphore, succeed
 from twisted.internet.defer import TimeoutError as DeferredTimeout
@@ -18,10 +18,6 @@ from twisted.python.failure import Failure
 from penncloud.platform.environment import Environment
 from penncloud.store.table import Conflict, Unavailable
 
-_P = ParamSpec("_P")
-_T = TypeVar("_T")
-_U = TypeVar("_U")
-
 # Each conflict means that another change has succeeded. Of two processes that keep changing the same cell,
 # one can lose many times in a row.
 _MAX_ATTEMPTS: Final = 64
@@ -31,9 +27,9 @@ MAX_WORKER_WAIT_S: Final = 3.0
 _LOCK_POLL_S: Final = 0.01
 
 
-def retry_on_conflict(
-    function: Callable[_P, Coroutine[Any, Any, _T]],
-) -> Callable[_P, Coroutine[Any, Any, _T]]:
+def retry_on_conflict[**P, T](
+    function: Callable[P, Coroutine[Any, Any, T]],
+) -> Callable[P, Coroutine[Any, Any, T]]:
     """Decorate a function that reads the store and writes conditionally, to retry it on Conflict.
 
     The function is called again when it raises Conflict, a limited number of times. Then Unavailable is
@@ -41,7 +37,7 @@ def retry_on_conflict(
     """
 
     @functools.wraps(function)
-    async def retrying(*args: _P.args, **kwargs: _P.kwargs) -> _T:
+    async def retrying(*args: P.args, **kwargs: P.kwargs) -> T:
         for _ in range(_MAX_ATTEMPTS):
             with contextlib.suppress(Conflict):
                 return await function(*args, **kwargs)
@@ -50,7 +46,7 @@ def retry_on_conflict(
     return retrying
 
 
-async def gather(coroutines: Iterable[Coroutine[Any, Any, _T]]) -> list[_T]:
+async def gather[T](coroutines: Iterable[Coroutine[Any, Any, T]]) -> list[T]:
     """Run all coroutines concurrently and return their results.
 
     If some fail, wait for the others and raise the first failure.
@@ -70,7 +66,7 @@ async def gather(coroutines: Iterable[Coroutine[Any, Any, _T]]) -> list[_T]:
     return outcomes
 
 
-def begin(coroutine: Coroutine[Any, Any, _T]) -> _T | Failure | Deferred[_T]:
+def begin[T](coroutine: Coroutine[Any, Any, T]) -> T | Failure | Deferred[T]:
     """Start a coroutine. Return its result or Failure if it ends at once, otherwise a Deferred.
 
     Reads from a replica in this process do not wait, and take less time than creating a Deferred.
@@ -78,7 +74,7 @@ def begin(coroutine: Coroutine[Any, Any, _T]) -> _T | Failure | Deferred[_T]:
     try:
         coroutine.send(None)
     except StopIteration as end:
-        result: _T = end.value
+        result: T = end.value
         return result
     except Exception:  # noqa: BLE001 - `gather` raises it
         return Failure()
@@ -86,19 +82,19 @@ def begin(coroutine: Coroutine[Any, Any, _T]) -> _T | Failure | Deferred[_T]:
     return Deferred.fromCoroutine(coroutine)
 
 
-async def gather_limited(limit: int, coroutines: Iterable[Coroutine[Any, Any, _T]]) -> list[_T]:
+async def gather_limited[T](limit: int, coroutines: Iterable[Coroutine[Any, Any, T]]) -> list[T]:
     """Like `gather`, but run the coroutines in batches of `limit`.
 
     Pass a generator, so that no coroutine is created after a failure.
     """
-    results: list[_T] = []
+    results: list[T] = []
     waiting = iter(coroutines)
     while group := list(islice(waiting, limit)):
         results += await gather(group)
     return results
 
 
-async def both(first: Coroutine[Any, Any, _T], second: Coroutine[Any, Any, _U]) -> tuple[_T, _U]:
+async def both[T, U](first: Coroutine[Any, Any, T], second: Coroutine[Any, Any, U]) -> tuple[T, U]:
     """Run two coroutines concurrently, like `gather`."""
     results: list[Any] = await gather((first, second))
     return results[0], results[1]

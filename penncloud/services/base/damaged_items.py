@@ -36,8 +36,7 @@ CellName = tuple[bytes, bytes]  # row and column
 CellVersion = tuple[bytes, bytes, int]
 Remove = Callable[[], Awaitable[object]]
 
-_K = TypeVar("_K")
-_V = TypeVar("_V")
+K = TypeVar("K")
 
 _UNUSED: Final = tr("deleted content")
 _DERIVED: Final = tr("a preview or search index")
@@ -118,7 +117,7 @@ class ItemSearch:
             if unclaimed and _is_text(row) and (values := kind.values_of(row)) is not None:
                 yield "".join(values[:1]), unclaimed
 
-    def keys_in(self, kind: RowKind, span: Span[_K, Any]) -> Iterator[tuple[str, _K, CellName]]:
+    def keys_in(self, kind: RowKind, span: Span[K, Any]) -> Iterator[tuple[str, K, CellName]]:
         """Like `rows_of`, but yield each cell of a span with its key."""
         for name, cells in self.rows_of(kind):
             for row, column in cells:
@@ -172,14 +171,14 @@ def source(row: ReadOnlyRow, found: Record[Any, Any] | Slot[Any]) -> CellVersion
     return row.name, found.column.name, found.version
 
 
-async def scan_readable(row: ReadOnlyRow, span: Span[_K, _V]) -> AsyncIterator[Record[_K, _V]]:
+async def scan_readable[K, V](row: ReadOnlyRow, span: Span[K, V]) -> AsyncIterator[Record[K, V]]:
     """Yield the cells of a span like `Row.scan`, except the damaged ones."""
     async for page in readable_pages(row, span):
         for each in page:
             yield each
 
 
-async def readable_pages(row: ReadOnlyRow, span: Span[_K, _V]) -> AsyncIterator[Records[_K, _V]]:
+async def readable_pages[K, V](row: ReadOnlyRow, span: Span[K, V]) -> AsyncIterator[Records[K, V]]:
     """Yield the pages of a span like `Row.pages`, without the damaged cells."""
     while True:
         try:

@@ -84,7 +84,7 @@ class ExportedFile:
 
 
 def large_file(
-    path: str, read: Callable[[int], AsyncGenerator[bytes, None]], modified: float | None, size: int
+    path: str, read: Callable[[int], AsyncGenerator[bytes]], modified: float | None, size: int
 ) -> ExportedFile:
     """Return a file whose content `read` yields from an offset. Zeros replace its lost parts.
 
@@ -108,8 +108,8 @@ def large_file(
 
 
 async def _readable_pieces(
-    read: Callable[[int], AsyncGenerator[bytes, None]], offset: int, size: int
-) -> AsyncGenerator[tuple[int, bytes], None]:
+    read: Callable[[int], AsyncGenerator[bytes]], offset: int, size: int
+) -> AsyncGenerator[tuple[int, bytes]]:
     """Yield the pieces that are not lost, with their offsets. An empty one follows a lost end."""
     has_content = offset > 0
     while offset < size:
@@ -428,6 +428,6 @@ def _value_as_json(value: bytes) -> bytes:
         return msgspec.json.encode({"base64": base64.b64encode(value).decode()})
     try:
         msgspec.json.decode(value, type=dict | list)
-    except (msgspec.MsgspecError, RecursionError):
+    except msgspec.MsgspecError, RecursionError:
         return msgspec.json.encode(text)
     return value

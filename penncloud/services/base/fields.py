@@ -19,7 +19,7 @@ import unicodedata
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from types import NoneType
-from typing import Any, ClassVar, Final, Generic, TypeVar, get_args
+from typing import Any, ClassVar, Final, get_args
 
 import msgspec
 import regex
@@ -29,8 +29,6 @@ from msgspec.structs import FieldInfo, replace
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Listed, tr, trn
 from penncloud.services.base.edits import NO_BASE, Base, values_of
-
-_S = TypeVar("_S", bound=msgspec.Struct)
 
 _LINE_BREAK: Final = regex.compile(r"\r\n|[\r\v\f\x85\u2028\u2029]")
 _CONTROL: Final = regex.compile(r"[[\p{Cc}\p{Cs}]--[\t\n]]", regex.VERSION1)
@@ -194,13 +192,13 @@ class Choice(Field):
         return value
 
 
-class Fields(Mapping[str, Field], Generic[_S]):
+class Fields[S: msgspec.Struct](Mapping[str, Field]):
     """The fields of a struct that are annotated with a `Field`, by their names.
 
     Its methods take the new values by name, and raise `error` for an invalid one.
     """
 
-    def __init__(self, struct: type[_S], error: type[PennCloudError]) -> None:
+    def __init__(self, struct: type[S], error: type[PennCloudError]) -> None:
         self._struct = struct
         self._error = error
         self._fields: dict[str, Field] = {}
@@ -243,13 +241,13 @@ class Fields(Mapping[str, Field], Generic[_S]):
         except PennCloudError as error:
             raise self._error(*error.args) from error
 
-    def create(self, values: Mapping[str, Any], **others: Any) -> _S:
+    def create(self, values: Mapping[str, Any], **others: Any) -> S:
         """Return a new record. `others` are its fields that users do not edit."""
         required = [x for x in self if self[x].is_required or self.declarations[x].required]
         empty = self.parse({name: [""] for name in required})
         return self._struct(**self.check(empty | dict(values)), **others)
 
-    def merge(self, values: Mapping[str, Any], stored: _S, base: Base = NO_BASE) -> _S:
+    def merge(self, values: Mapping[str, Any], stored: S, base: Base = NO_BASE) -> S:
         """Return a record with a user's edit, see `Base.merge`. Raises EditConflict."""
         old = self.read(stored)
         merged = base.merge(self._check_changes(values, old), old)

@@ -8,7 +8,7 @@ days; DAY, in days since 1970, allows deleting the expired ones as one range.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from attrs import frozen
 
@@ -17,8 +17,6 @@ from penncloud.services.base.records import TEXT, Columns, ReadOnlyRow, Row, Slo
 from penncloud.store.table import (
     SubOperation,
 )
-
-_V = TypeVar("_V")
 
 # The key with which a feature declares its marks.
 DAY_AND_ID: Final = digits(6), TEXT
@@ -42,40 +40,40 @@ def days_with_marks(now: float, kept_days: int = KEPT_DAYS) -> range:
     return range(today - kept_days, today + 2)
 
 
-async def find_mark(
+async def find_mark[V](
     row: ReadOnlyRow,
-    marks: Columns[tuple[int, str], _V],
+    marks: Columns[tuple[int, str], V],
     operation_id: str,
     now: float,
     kept_days: int = KEPT_DAYS,
-) -> Slot[_V] | None:
+) -> Slot[V] | None:
     """Return the stored record which shows that an operation has already been executed, or None."""
     columns = [marks[day, operation_id] for day in days_with_marks(now, kept_days)]
     return next(filter(None, await row.read_many(columns)), None)
 
 
 @frozen
-class IdempotencyMarks(Generic[_V]):
+class IdempotencyMarks[V]:
     """Records in one row which operations have been executed, so that a retry does not repeat them.
 
     An instance handles the records (marks) of one kind. `now` returns Unix seconds.
     """
 
     _row: Row
-    _marks: Columns[tuple[int, str], _V]
+    _marks: Columns[tuple[int, str], V]
     _now: Callable[[], float]
     _kept_days: int = KEPT_DAYS
 
-    async def find(self, operation_id: str) -> Slot[_V] | None:
+    async def find(self, operation_id: str) -> Slot[V] | None:
         """Return the stored record which shows that an operation has already been executed, or None."""
         return await find_mark(self._row, self._marks, operation_id, self._now(), self._kept_days)
 
-    async def get(self, operation_id: str) -> _V | None:
+    async def get(self, operation_id: str) -> V | None:
         """Return the value recorded when an operation was executed, or None if it has no record."""
         mark = await self.find(operation_id)
         return None if mark is None else mark.value
 
-    def put(self, operation_id: str, value: _V) -> list[SubOperation]:
+    def put(self, operation_id: str, value: V) -> list[SubOperation]:
         """Return writes that record an operation as executed, and that fail if it is recorded already."""
         now = self._now()
         return [

@@ -80,7 +80,7 @@ class BackupCell:
         value = self._read()
         try:
             return columns.decode(Cell(self._name, 0, value, len(value)))
-        except (msgspec.MsgspecError, ValueError, LookupError):
+        except msgspec.MsgspecError, ValueError, LookupError:
             return None
 
 

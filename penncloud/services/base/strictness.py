@@ -14,13 +14,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Mapping
 from functools import cache
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 from attrs import frozen
 from msgspec.structs import replace
-
-_S = TypeVar("_S", bound=msgspec.Struct)
 
 
 @frozen
@@ -48,7 +46,7 @@ def _union(first: tuple[Any, ...], second: tuple[Any, ...]) -> tuple[Any, ...]:
     return (*first, *(each for each in second if each not in first))
 
 
-def stricter(first: _S, second: _S, *names: str) -> _S:
+def stricter[S: msgspec.Struct](first: S, second: S, *names: str) -> S:
     """Return `first` without the access that `second` denies, in all declared fields or the named ones."""
     rules = strictness_of(type(first))
     merged = {
@@ -58,7 +56,7 @@ def stricter(first: _S, second: _S, *names: str) -> _S:
     return replace(first, **merged)
 
 
-def allows_more(first: _S, second: _S) -> bool:
+def allows_more[S: msgspec.Struct](first: S, second: S) -> bool:
     """Return whether `first` allows something that `second` denies."""
     return stricter(first, second) != first
 

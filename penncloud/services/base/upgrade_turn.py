@@ -39,7 +39,7 @@ async def read_turn(records: RecordReader) -> Turn:
         return decode_turn((await read_record(records, TURN_RECORD)).value)
     except Unavailable:
         raise
-    except (PennCloudError, msgspec.MsgspecError):
+    except PennCloudError, msgspec.MsgspecError:
         return Turn()
 
 

@@ -140,7 +140,7 @@ class VirusScanner(Collector):
         """
         archive = await self._environment.run_in_thread(_nested_archive)
 
-        async def content() -> AsyncGenerator[bytes, None]:
+        async def content() -> AsyncGenerator[bytes]:
             yield archive
 
         verdict = await self._within(_PROBE_TIMEOUT_S, self._clamd.scan(content, len(archive)))

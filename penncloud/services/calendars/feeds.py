@@ -105,7 +105,7 @@ async def _follow(
             return answer
         try:
             url = feed_url(urljoin(url, answer.header("location")))
-        except (ValueError, BadSubscription):
+        except ValueError, BadSubscription:
             raise BadSubscription(tr("the server redirects to a URL that cannot be used")) from None
     raise BadSubscription(tr("the server redirects more than {limit} times", limit=MAX_REDIRECTS))
 

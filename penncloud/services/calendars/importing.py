@@ -304,7 +304,7 @@ def _open_zip(data: bytes) -> tuple[zipfile.ZipFile, list[zipfile.ZipInfo]]:
         raise _cannot_import(tr("it contains too many files; export only the calendars"))
     try:
         archive = zipfile.ZipFile(BytesIO(data))
-    except (zipfile.BadZipFile, ValueError, NotImplementedError):
+    except zipfile.BadZipFile, ValueError, NotImplementedError:
         raise _cannot_import(tr("the zip file is damaged")) from None
     members = [
         each
@@ -334,5 +334,5 @@ def _unpacked(archive: zipfile.ZipFile, member: zipfile.ZipInfo) -> bytes:
     try:
         with archive.open(member) as source:
             return source.read(MAX_FILE_BYTES + 1)
-    except (zipfile.BadZipFile, zlib.error, EOFError, ValueError, NotImplementedError):
+    except zipfile.BadZipFile, zlib.error, EOFError, ValueError, NotImplementedError:
         raise BadObject(tr("it is damaged")) from None

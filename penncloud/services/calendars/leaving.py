@@ -68,7 +68,7 @@ _AT_ONCE: Final = 200
 INHERITED: Final = "from-"
 
 
-def as_file(view: CalendarView[BusyTimes]) -> AsyncGenerator[bytes, None]:
+def as_file(view: CalendarView[BusyTimes]) -> AsyncGenerator[bytes]:
     """Yield what the user sees of a calendar as an iCalendar file."""
     objects = (item.content async for item in view.items())
     return join_objects(objects, view.title, view.description, view.color)

@@ -37,7 +37,7 @@ class _Clock(Field):
     def parse(self, texts: Sequence[str]) -> time:
         try:
             return read_clock(texts[-1])
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             raise BadCollection(tr("Enter the working hours as times, such as 09:00.")) from None
 
     def format(self, value: time) -> str:

@@ -344,7 +344,7 @@ def feed_etag(view: CalendarView[BusyTimes]) -> str:
     return etag_of(f"{view.collection.id}/{view.token}/{view.title}".encode())
 
 
-def feed(view: CalendarView[BusyTimes]) -> AsyncGenerator[bytes, None]:
+def feed(view: CalendarView[BusyTimes]) -> AsyncGenerator[bytes]:
     """Yield the events of a public link as iCalendar, without the addresses of the people in them."""
 
     async def events() -> AsyncIterator[CalendarObject]:

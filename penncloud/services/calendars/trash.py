@@ -276,7 +276,7 @@ class CalendarBin(CollectionBin):
                 remarks += (await self._put_back(view, user, each))[1]
             except NotInTrash:
                 continue
-            except (CannotRestore, BadObject, NoSuchCollection, QuotaExceeded):
+            except CannotRestore, BadObject, NoSuchCollection, QuotaExceeded:
                 remarks.append(tr("Some of what was deleted with it is still in the trash."))
         return remarks
 

@@ -27,7 +27,7 @@ from contextlib import suppress
 from datetime import UTC, tzinfo
 from functools import cached_property, wraps
 from math import inf
-from typing import Any, Final, Generic, ParamSpec, Protocol, TypeAlias, TypeVar, cast
+from typing import Any, Final, Generic, Protocol, TypeAlias, TypeVar, cast
 from urllib.parse import quote
 
 from attrs import define, evolve, field, frozen
@@ -142,8 +142,6 @@ BIRTHDAYS_TITLE: Final = tr("Birthdays")
 # In a type, tells that no more than the right to see busy times has been checked.
 BusyTimes: TypeAlias = object
 _Checked_co = TypeVar("_Checked_co", bound=BusyTimes, covariant=True)
-_P = ParamSpec("_P")
-_T = TypeVar("_T")
 BIRTHDAY_OF: Final = "Birthday of "  # The titles that the cloud writes are stored in English.
 BUSY: Final = trc("has no time", "Busy")
 
@@ -212,9 +210,9 @@ class Scheduler(Protocol):
         """Prepare the deletion of a whole calendar."""
 
 
-def retry_on_change(
-    function: Callable[_P, Coroutine[Any, Any, _T]],
-) -> Callable[_P, Coroutine[Any, Any, _T]]:
+def retry_on_change[**P, T](
+    function: Callable[P, Coroutine[Any, Any, T]],
+) -> Callable[P, Coroutine[Any, Any, T]]:
     """Decorate a function that reads an object and writes it with that ETag, to repeat it on ObjectChanged.
 
     Replies change a meeting at any time, which must not fail a request that names no ETag.
@@ -222,7 +220,7 @@ def retry_on_change(
 
     @wraps(function)
     @retry_on_conflict
-    async def retrying(*args: _P.args, **kwargs: _P.kwargs) -> _T:
+    async def retrying(*args: P.args, **kwargs: P.kwargs) -> T:
         try:
             return await function(*args, **kwargs)
         except ObjectChanged as error:

@@ -599,7 +599,7 @@ class Administration:
             request = Deferred.fromCoroutine(self.directory.view())
             try:
                 self._view = await request.addTimeout(_TIMEOUT_S, clock)
-            except (Unavailable, DeferredTimeout):
+            except Unavailable, DeferredTimeout:
                 self._retry_at_s = clock.seconds() + _TIMEOUT_S
                 return self._view, True
         self._viewed_at_s = clock.seconds()

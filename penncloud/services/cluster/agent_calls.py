@@ -5,7 +5,7 @@ Some of them change DNS, because the agent has the provider's key. See `deploy.d
 
 from __future__ import annotations
 
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -21,7 +21,6 @@ from penncloud.store.client.directory import ClusterView, NodeInfo, ServerDirect
 
 _CONNECT_TIMEOUT_S: Final = 3.0
 
-_T = TypeVar("_T")
 
 # Less than a load balancer waits for a page.
 CALL_TIMEOUT_S: Final = 100.0
@@ -57,13 +56,13 @@ def live_agents(view: ClusterView) -> list[NodeInfo]:
     return [each for each in view.nodes if each.role == "agent" and each.state != "dead"]
 
 
-async def call_agent(
+async def call_agent[T](
     environment: Environment,
     agent: NodeInfo,
     call: msgspec.Struct,
-    answer: type[_T],
+    answer: type[T],
     timeout_s: float,
-) -> _T:
+) -> T:
     """Send an RPC request to an agent, and return its response.
 
     Raises RpcError. Agents on manually configured hosts respond with BAD_MESSAGE.

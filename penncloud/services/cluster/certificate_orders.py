@@ -84,7 +84,7 @@ async def order_certificate(
         chain = await _finalize(session, created, request)
         if x509.load_pem_x509_certificate(chain.encode()).public_key() != request.public_key():
             raise OrderFailed(prefixed(authority, tr("the certificate is for another key")))
-    except (PennCloudError, CancelledError):
+    except PennCloudError, CancelledError:
         raise
     except Exception as error:  # The library fails in many ways if a response is unexpected.
         raise OrderFailed(*_explain(authority, error), session.refused_for_s()) from error
@@ -104,7 +104,7 @@ async def _create_order(
             return await session.post(
                 url, _ReplacingOrder(identifiers=identifiers, replaces=replaces)
             )
-        except (errors.ConflictError, messages.Error):
+        except errors.ConflictError, messages.Error:
             # RFC 9773, 5: the certificate is already replaced (409), for example after an interrupted
             # order or a restore, or it belongs to another account. An ordinary order still works.
             if session.refused_for_s():

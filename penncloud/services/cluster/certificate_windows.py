@@ -6,7 +6,7 @@ The library `acme` can ask, too, but it hides the window and its explanation, an
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Annotated, Final, TypeVar
+from typing import Annotated, Final
 
 import msgspec
 import requests
@@ -21,8 +21,6 @@ from penncloud.services.formats.times import parse_http_date
 REQUEST_TIMEOUT_S: Final = 20
 _MAX_RESPONSE_BYTES: Final = 64 * 1024
 _MAX_URL_CHARACTERS: Final = 500
-
-_T = TypeVar("_T")
 
 
 class NoWindow(PennCloudError):
@@ -67,7 +65,7 @@ def certificate_id(chain: str) -> str:
     try:
         certificate = x509.load_pem_x509_certificate(chain.encode())
         extension = certificate.extensions.get_extension_for_class(x509.AuthorityKeyIdentifier)
-    except (ValueError, x509.ExtensionNotFound):
+    except ValueError, x509.ExtensionNotFound:
         return ""
     key_id, number = extension.value.key_identifier, certificate.serial_number
     if not key_id:
@@ -101,7 +99,7 @@ def fetch_window(authority: str, chain: str, now: float) -> Window | None:
     return Window(start, end, (info.explanation_url or "")[:_MAX_URL_CHARACTERS], retry_after_s)
 
 
-def _get(url: str, kind: type[_T], now: float) -> tuple[_T, float | None]:
+def _get[T](url: str, kind: type[T], now: float) -> tuple[T, float | None]:
     """Return a JSON resource, and the seconds in its `Retry-After` header. Raises NoWindow."""
     headers = {"User-Agent": user_agent()}
     try:

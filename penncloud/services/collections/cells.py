@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Callable
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from attrs import evolve
 from msgspec.structs import replace
@@ -38,13 +38,10 @@ class TrashEntry(Stored, frozen=True, omit_defaults=True):
     is_lost: bool = False  # The disk had no room for the object.
 
 
-_T = TypeVar("_T")
-
-
-def with_data(codec: Codec[_T]) -> Codec[tuple[_T, bytes]]:
+def with_data[T](codec: Codec[T]) -> Codec[tuple[T, bytes]]:
     """Return a codec for (value, bytes) pairs, stored as the encoded value, a newline, and the bytes."""
 
-    def decode(decode_line: Callable[[bytes], _T], value: bytes) -> tuple[_T, bytes]:
+    def decode(decode_line: Callable[[bytes], T], value: bytes) -> tuple[T, bytes]:
         line, _, data = value.partition(b"\n")
         return decode_line(line), data
 

@@ -117,7 +117,7 @@ class Contents:
 
     async def index(
         self, codec: Codec[_V], start: str, stop: str
-    ) -> AsyncGenerator[tuple[str, str, _V], None]:
+    ) -> AsyncGenerator[tuple[str, str, _V]]:
         """Yield key, name and value of the index entries with `start` <= key < `stop`, in this order."""
         span = INDEX.under(self.collection.id).since(start).before(stop)
         async for page in self._row.pages(span):

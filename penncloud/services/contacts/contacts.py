@@ -7,7 +7,7 @@ import unicodedata
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 from attrs import evolve, field, frozen
@@ -52,7 +52,6 @@ from penncloud.store.table import Unavailable
 
 MAX_ITEMS: Final = 100
 _ADDRESS: Final = re.compile(r'(?:"[^"\n]++"|[^\s@<>,;"]++)@[^\s@<>,;"]++')
-_Item = TypeVar("_Item", Labelled, PostalAddress)
 
 
 class NoSuchContact(PennCloudError):
@@ -297,7 +296,7 @@ def _text(typed: str) -> str:
     return re.sub(r"\r\n?", "\n", typed).strip()
 
 
-def _items(items: Sequence[_Item]) -> tuple[_Item, ...]:
+def _items[Item: (Labelled, PostalAddress)](items: Sequence[Item]) -> tuple[Item, ...]:
     cleaned = (type(each)(*map(_text, msgspec.structs.astuple(each))) for each in items)
     return tuple(x for x in cleaned if (x.value if isinstance(x, Labelled) else any(x.parts)))
 

@@ -39,7 +39,7 @@ def make_date(year: int, month: int, day: int) -> str:
     """Format a date as `1980-03-22`, or `--03-22` for the year 0. Return "" if there is no such day."""
     try:
         text = date(year or int(_NO_YEAR), month, day).isoformat()
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return ""
     return "-" + text[4:] if text.startswith(_NO_YEAR) else text
 

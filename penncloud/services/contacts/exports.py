@@ -49,7 +49,7 @@ _LISTS: Final = (
 )
 
 
-def as_vcards(book: AddressBook[Read], version: str = "") -> AsyncGenerator[bytes, None]:
+def as_vcards(book: AddressBook[Read], version: str = "") -> AsyncGenerator[bytes]:
     """Yield all cards in one of the `VERSIONS`, or as they are stored."""
 
     async def cards() -> AsyncIterator[bytes]:
@@ -59,7 +59,7 @@ def as_vcards(book: AddressBook[Read], version: str = "") -> AsyncGenerator[byte
     return _in_pieces(book, cards())
 
 
-def as_csv(book: AddressBook[Read]) -> AsyncGenerator[bytes, None]:
+def as_csv(book: AddressBook[Read]) -> AsyncGenerator[bytes]:
     async def rows() -> AsyncIterator[bytes]:
         numbered = (
             f"{heading} {number + 1} - {part}"
@@ -88,9 +88,7 @@ def _row(fields: Fields, groups: Sequence[str]) -> list[str]:
     return row
 
 
-async def _in_pieces(
-    book: AddressBook[Read], parts: AsyncIterator[bytes]
-) -> AsyncGenerator[bytes, None]:
+async def _in_pieces(book: AddressBook[Read], parts: AsyncIterator[bytes]) -> AsyncGenerator[bytes]:
     pace, piece = Pace(book.environment), bytearray()
     async for part in parts:
         piece += part

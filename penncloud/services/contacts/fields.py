@@ -100,7 +100,7 @@ class Fields(msgspec.Struct, frozen=True):
         return " ".join((self.full_name or self.composed_name).split()) or NO_NAME
 
 
-_Item = TypeVar("_Item", Labelled, PostalAddress)
+Item = TypeVar("Item", Labelled, PostalAddress)
 
 
 def fields_of(card: Card) -> Fields:
@@ -109,7 +109,7 @@ def fields_of(card: Card) -> Fields:
     units = [each.strip() for each in (company.parts() if company else ())] or [""]
     nicknames, labels = card.first("NICKNAME"), _custom_labels(card)
 
-    def items(key: str, read: Callable[[Line, str], _Item]) -> tuple[_Item, ...]:
+    def items(key: str, read: Callable[[Line, str], Item]) -> tuple[Item, ...]:
         return tuple(read(line, _label(line, labels)) for line in _in_order(card, key))
 
     groups = (" ".join(x.split()) for line in card.all("CATEGORIES") for x in line.parts(","))
@@ -271,14 +271,16 @@ def _with_value(card: Card, name: str, value: str, *, is_required: bool = False)
     return card.with_lines(x for line in card.lines for x in (new if line is old else [line]))
 
 
-def _with_items(card: Card, name: str, old: Sequence[_Item], new: Sequence[_Item]) -> Card:
+def _with_items[Item: (Labelled, PostalAddress)](
+    card: Card, name: str, old: Sequence[Item], new: Sequence[Item]
+) -> Card:
     if tuple(old) == tuple(new):
         return card
     unused = list(zip(old, _in_order(card, name), strict=True))
     taken = {each.group.lower() for each in card.lines}
     free_groups = (group for number in count(1) if (group := f"item{number}") not in taken)
 
-    def take(wanted: _Item, *, by_label: bool = False) -> Line | None:
+    def take(wanted: Item, *, by_label: bool = False) -> Line | None:
         for index, (present, _) in enumerate(unused):
             if present == wanted or (by_label and present.label == wanted.label):
                 return unused.pop(index)[1]

@@ -200,7 +200,7 @@ async def _large_cards(book: AddressBook[Read], data: bytes, codec: str) -> _Lar
                     )
             except BadObject as error:
                 found[line] = error
-            except (RenderingFailed, QueueFull):
+            except RenderingFailed, QueueFull:
                 found[line] = _NotReduced(
                     tr("its photo cannot be resized at the moment; import it again")
                 )

@@ -107,7 +107,7 @@ async def _rejoin_groups(book: AddressBook[Edit], trashed: Trashed) -> list[str]
                         group=title,
                     )
                 )
-        except (BadObject, QuotaExceeded):
+        except BadObject, QuotaExceeded:
             remarks.append(
                 tr("Not added back to the group “{group}”, because there is no room.", group=title)
             )

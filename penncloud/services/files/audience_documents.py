@@ -138,7 +138,7 @@ class AudienceDocuments(SharedDocuments):
         try:
             await grants.give_to_audience(FILES, user, folder.id, wanted.audience, wanted.label)
             await index.mutate(slot.replace([*(slot.value or ()), (user, folder.id)]))
-        except (CannotGrant, Conflict):
+        except CannotGrant, Conflict:
             await grants.revoke(FILES, user, folder.id, AUDIENCE)
             await Home(self._trees, user).delete_forever(Item(folder.folder, folder.name))
             raise

@@ -110,7 +110,7 @@ class AudienceFolders:
             return given
         return [x for x in given if not await grants.audiences.includes(x.audience, owner)]
 
-    async def _successors(self, grant: Grant) -> AsyncGenerator[str, None]:
+    async def _successors(self, grant: Grant) -> AsyncGenerator[str]:
         audiences, count = self._trees.grants.audiences, 0
         for user in await audiences.members(grant.audience):
             if await self._can_succeed(grant, user):

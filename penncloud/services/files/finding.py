@@ -14,7 +14,7 @@ import heapq
 import math
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Collection, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from attrs import define, field, frozen
 
@@ -38,8 +38,6 @@ from penncloud.services.files.tree.folder_sizes import TIMED_LEVELS, changed_sub
 from penncloud.services.files.tree.index import MEDIA, OTHER, Index, latest_location, number_key
 from penncloud.services.files.tree.lookups import Locator, read_entries
 from penncloud.services.formats.folding import fold
-
-_T = TypeVar("_T")
 
 # If more names contain a word, reading all folders is cheaper than looking each of them up.
 _MAX_NAMED: Final = 500
@@ -294,6 +292,6 @@ class _Search:
         return found
 
 
-def _take(pending: list[_T]) -> list[_T]:
+def _take[T](pending: list[T]) -> list[T]:
     """Pop a batch from the end of `pending`. Going depth-first keeps that list short."""
     return [pending.pop() for _ in range(min(_PARALLEL, len(pending)))]

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import AsyncIterator, Mapping, Sequence
-from typing import Final, TypeVar
+from typing import Final
 from urllib.parse import quote
 
 from attrs import frozen
@@ -53,7 +53,6 @@ _BLOCK_MARKS: Final = re.compile(r"(?<![^\s…])(?:#{1,6}|[-*] \[[ xX]\]|\||:?-{
 _EMPHASIS: Final = re.compile(r"(?<!\w)(\*{1,3}|_{1,2}|~~|`)(\S|\S.*?\S)\1(?!\w)")
 _LINK: Final = re.compile(r"!?\[([^\]]*)\]\([^)]*(?:\)|(?=…$))")
 
-_T = TypeVar("_T")
 # What an owner shares with the user, by id, as the user sees it in the root.
 _Mounts = Mapping[str, tuple[Place[Read], Entry]]
 
@@ -208,8 +207,8 @@ async def _newest_first(
             heads[stream] = following
 
 
-async def _take(items: AsyncIterator[_T], count: int) -> list[_T]:
-    taken: list[_T] = []
+async def _take[T](items: AsyncIterator[T], count: int) -> list[T]:
+    taken: list[T] = []
     while len(taken) < count and (item := await next_or_none(items)) is not None:
         taken.append(item)
     return taken

@@ -85,7 +85,7 @@ def _decode_jis(data: bytes, codec: str, *, is_cut: bool) -> str:
         for each in (codec, "iso2022_jp_ext", "iso2022_jp_2", "iso2022_jp_2004"):
             try:
                 text = data.decode(each)
-            except (ValueError, RuntimeError):  # The latter is for an invalid single shift.
+            except ValueError, RuntimeError:  # The latter is for an invalid single shift.
                 continue
             if "\x1b" not in text:
                 return text

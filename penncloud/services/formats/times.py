@@ -18,7 +18,7 @@ def parse_http_date(text: str) -> float | None:
     """Return the Unix time for a date in one of HTTP's three formats (RFC 9110, 5.6.7), or None."""
     try:
         moment = parsedate_to_datetime(text)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
     return (moment if moment.tzinfo else moment.replace(tzinfo=UTC)).timestamp()
 
@@ -27,7 +27,7 @@ def local_text(unix_s: float, zone: tzinfo) -> str:
     """Return a time with its zone, such as "2026-07-01 14:30 CEST"."""
     try:
         local = datetime.fromtimestamp(unix_s, zone)
-    except (OverflowError, ValueError):  # It is on the first or last day of the calendar.
+    except OverflowError, ValueError:  # It is on the first or last day of the calendar.
         local = datetime.fromtimestamp(unix_s, UTC)
     name = local.tzname() or ""
     # `strftime` takes several times as long, and lists have many times.
@@ -91,5 +91,5 @@ def day_ending_at(unix_s: float, zone: tzinfo) -> date:
     """Return the day that ends at a Unix time: the inverse of `end_of_day`, even for a nearby zone."""
     try:
         return datetime.fromtimestamp(unix_s - 12 * 3600, zone).date()
-    except (OverflowError, ValueError):
+    except OverflowError, ValueError:
         return date.max if unix_s > 0 else date.min

@@ -116,7 +116,7 @@ def safe_path(path: str) -> str:
     return "/".join(map(safe_name, path.split("/")))
 
 
-async def zip_pieces(members: AsyncIterable[Member]) -> AsyncGenerator[bytes, None]:
+async def zip_pieces(members: AsyncIterable[Member]) -> AsyncGenerator[bytes]:
     """Yield a zip file in pieces, with bounded memory. Raises BadMember and the errors of the contents."""
     pending: list[bytes | memoryview] = []
     pending_bytes = 0
@@ -182,7 +182,7 @@ class MemberEncoder:
         return _central_header(self._member, self.encoded, self._comment)
 
 
-async def _parts(members: AsyncIterable[Member]) -> AsyncGenerator[list[bytes | memoryview], None]:
+async def _parts(members: AsyncIterable[Member]) -> AsyncGenerator[list[bytes | memoryview]]:
     offset = count = 0
     with SpooledTemporaryFile(_DIRECTORY_MEMORY_BYTES) as directory:
         async for member in members:

@@ -105,7 +105,7 @@ class FormsFeature(Feature):
         effect = "Public links to forms are deleted. Their owners have to send new ones."
         return [self.links.secret(tr("public links to forms"), effect)]
 
-    async def as_csv(self, access: Access[Read], zone: tzinfo) -> AsyncGenerator[bytes, None]:
+    async def as_csv(self, access: Access[Read], zone: tzinfo) -> AsyncGenerator[bytes]:
         """Yield a form's answers as CSV. Raises NotAllowed."""
         is_start = True
         async for rows in self.as_rows(access, zone):

@@ -68,7 +68,7 @@ from penncloud.services.identity.links.limits import Limits
 from penncloud.services.identity.links.link import Linked, LinkState, PublicLink
 from penncloud.store.table import Conflict, SubOperation, Unavailable
 
-_T = TypeVar("_T")
+T = TypeVar("T")
 
 ADDRESS: Final = re.compile(f"([0-9a-f]{{{ID_CHARS}}})(?:-([0-9a-f]{{1,64}}))?")
 # Enough for a full queue of answers, because places go in the order of arrival.
@@ -470,7 +470,7 @@ class Forms:
             await self._common.purging.request_notifications()
             await row.delete(DELETED)
 
-    async def change(self, form_id: str, apply: Callable[[Change], Awaitable[_T]]) -> _T:
+    async def change(self, form_id: str, apply: Callable[[Change], Awaitable[T]]) -> T:
         """Make a change in one mutation. `apply` is repeated if another frontend was faster."""
         async with self._changing.hold(form_id):
             await self._common.jobs.expect_change(UPKEEP, form_id)
@@ -479,7 +479,7 @@ class Forms:
                     return await self._attempt(form_id, apply)
         raise Unavailable("too many concurrent changes")
 
-    async def _attempt(self, form_id: str, apply: Callable[[Change], Awaitable[_T]]) -> _T:
+    async def _attempt(self, form_id: str, apply: Callable[[Change], Awaitable[T]]) -> T:
         row = self.row(form_id)
         form, stored = await row.read_many((FORM, TOTALS))
         if form.value is None or stored.value is None:

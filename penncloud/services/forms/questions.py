@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, date, datetime, tzinfo
 from decimal import Decimal
-from typing import Annotated, Final, Literal, TypeAlias, TypeVar
+from typing import Annotated, Final, Literal, TypeAlias
 
 import msgspec
 from msgspec.structs import replace
@@ -235,9 +235,6 @@ OPTION_FIELDS: Final = Fields(Option, BadForm)
 QUESTION_FIELDS: Final = Fields(Question, BadForm)
 DESIGN_FIELDS: Final = Fields(Design, BadForm)
 
-_Part = TypeVar("_Part", Option, Question)
-_Record = TypeVar("_Record", bound=Stored)
-
 
 def checked_design(design: Design, new_id: Callable[[], str]) -> Design:
     """Validate a design: trim its texts, fill in ids, and drop empty options. Raises BadForm."""
@@ -361,7 +358,7 @@ def _is_offered(question: Question, value: str) -> bool:
     return any(each.id == value and not each.is_removed for each in question.options)
 
 
-def _checked(fields: Fields[_Record], record: _Record) -> _Record:
+def _checked[Record: Stored](fields: Fields[Record], record: Record) -> Record:
     return replace(record, **fields.check(fields.read(record)))
 
 
@@ -381,7 +378,9 @@ def _checked_question(question: Question, new_id: Callable[[], str]) -> Question
     return replace(question, options=_with_ids(options, new_id))
 
 
-def _with_ids(parts: Sequence[_Part], new_id: Callable[[], str]) -> tuple[_Part, ...]:
+def _with_ids[Part: (Option, Question)](
+    parts: Sequence[Part], new_id: Callable[[], str]
+) -> tuple[Part, ...]:
     named = tuple(replace(each, id=each.id or new_id()) for each in parts)
     if len({each.id for each in named if _ID.fullmatch(each.id)}) < len(named):
         raise BadForm(

@@ -492,7 +492,7 @@ async def _logged(check: Check) -> Result:
     try:
         result = await check.run()
         return Result(with_help(check.name, result.findings), result.unknown)
-    except (PennCloudError, CancelledError, DeferredTimeout):
+    except PennCloudError, CancelledError, DeferredTimeout:
         raise
     except Exception:
         _log.failure("cannot check {label}", label=str(check.label))

@@ -126,7 +126,7 @@ async def _read(environment: Environment, node: NodeInfo) -> ServerReport:
     except (ResponseFailed, RequestTransmissionFailed) as error:
         reason = error.reasons[0].getErrorMessage()
         return ServerReport(node.id, f"{url}: {reason or 'no response'}")
-    except (DeferredTimeout, ConnectingCancelledError):
+    except DeferredTimeout, ConnectingCancelledError:
         return ServerReport(node.id, f"{url}: no response")
     except (ConnectError, DNSLookupError, PennCloudError) as error:
         return ServerReport(node.id, f"{url}: {error}")

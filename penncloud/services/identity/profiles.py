@@ -102,7 +102,7 @@ def find_zone(name: str) -> tzinfo | None:
     """Return the time zone with exactly this name, if this machine knows it."""
     try:
         return ZoneInfo(name) if _ZONE.fullmatch(name) else None
-    except (ZoneInfoNotFoundError, ValueError, OSError):
+    except ZoneInfoNotFoundError, ValueError, OSError:
         return None
 
 

@@ -263,7 +263,7 @@ async def _for_each(
     await pool.finish()
 
 
-async def users_as_csv(common: Common) -> AsyncGenerator[bytes, None]:
+async def users_as_csv(common: Common) -> AsyncGenerator[bytes]:
     """Yield a CSV file of all users, in chunks. Importing it again changes nothing.
 
     `email` is the recovery address. Raises Unavailable.

@@ -80,7 +80,7 @@ class Recovery:
             return
         try:
             token = await self._common.accounts.create_reset_token(name, SYSTEM, sent_to=address)
-        except (AccountChanged, ManagedByDirectory):
+        except AccountChanged, ManagedByDirectory:
             return
         paragraphs = (
             tr("Hello {name},", name=self._common.renamed.username(name)),

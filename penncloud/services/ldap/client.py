@@ -282,7 +282,7 @@ class Connection(Protocol):
                 self._receive(frame)
         except TooLarge:
             self._fail(_TOO_LARGE)
-        except (Malformed, sansldap.LDAPError, LookupError, RecursionError):
+        except Malformed, sansldap.LDAPError, LookupError, RecursionError:
             self._fail(tr("the response is not valid LDAP"))
 
     def _receive(self, frame: bytes) -> None:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import closing
-from typing import Final, TypeVar
+from typing import Final
 
 from attrs import frozen
 from sansldap import FilterAnd, FilterEquality, FilterOr, FilterPresent, LDAPFilter
@@ -40,7 +40,6 @@ from penncloud.services.ldap.settings import (
 _ACTIVE_DIRECTORY_CAPABILITY: Final = "1.2.840.113556.1.4.800"
 _ROOT_ATTRIBUTES: Final = ("supportedCapabilities", "defaultNamingContext", "namingContexts")
 _NAMES_PER_SEARCH: Final = 100
-_T = TypeVar("_T")
 
 
 @frozen
@@ -191,12 +190,12 @@ class Reader:
         ]
 
 
-async def ask_directory(
+async def ask_directory[T](
     environment: Environment,
     setup: Setup,
-    question: Callable[[Reader], Awaitable[_T]],
+    question: Callable[[Reader], Awaitable[T]],
     problems: list[str] | None = None,
-) -> _T:
+) -> T:
     """Ask the servers in turn, and return the first answer. Raises LdapUnavailable if none has one.
 
     `question` raises LdapUnavailable to try the next server, and returns None if this one lacks an entry,

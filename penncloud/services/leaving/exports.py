@@ -10,7 +10,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing, asynccontextmanager
 from functools import partial
 from tempfile import SpooledTemporaryFile
-from typing import IO, Final, TypeVar
+from typing import IO, Final
 
 from attrs import evolve
 
@@ -32,8 +32,6 @@ MISSING: Final = "MISSING.txt"
 MAX_EXPORTS: Final = 2
 _PIECE_BYTES: Final = 64 * 1024
 
-_T = TypeVar("_T")
-
 
 class TooManyExports(PennCloudError):
     """The requesting account already has `MAX_EXPORTS` exports in progress."""
@@ -46,7 +44,7 @@ class Exports:
         self._common = common
         self._running: Counter[str] = Counter()
 
-    async def zip(self, name: str, *, actor: str) -> AsyncGenerator[bytes, None]:
+    async def zip(self, name: str, *, actor: str) -> AsyncGenerator[bytes]:
         """Yield the zip file in pieces. Data that changes meanwhile is exported as it is found.
 
         Raises NoSuchAccount and TooManyExports before the first piece, and errors of the store at any time.
@@ -83,7 +81,7 @@ class Exports:
         finally:
             await audit.finish(entry, outcome)
 
-    async def files(self, name: str) -> AsyncGenerator[ExportedFile, None]:
+    async def files(self, name: str) -> AsyncGenerator[ExportedFile]:
         """Yield the files of all features. Raises NoSuchAccount after the last one."""
         for feature in self._common.features:
             async for file in feature.export(name):
@@ -91,7 +89,7 @@ class Exports:
         # A deletion that has begun meanwhile may have taken data before it was read.
         await self._check_exists(name)
 
-    async def _zip(self, name: str, actor: str, losses: _Losses) -> AsyncGenerator[bytes, None]:
+    async def _zip(self, name: str, actor: str, losses: _Losses) -> AsyncGenerator[bytes]:
         pace = Pace(self._common.environment)
         async with (
             self.audited(name, actor, lambda: losses.count > 0),
@@ -102,9 +100,7 @@ class Exports:
                 yield piece
                 await pace.step()
 
-    async def _members(
-        self, name: str, losses: _Losses, pace: Pace
-    ) -> AsyncGenerator[Member, None]:
+    async def _members(self, name: str, losses: _Losses, pace: Pace) -> AsyncGenerator[Member]:
         now = self._common.environment.now()
         async for file in self.files(name):
             await pace.step()
@@ -151,12 +147,12 @@ def loss_line(path: str, text: str) -> str:
     return "".join(char if char.isprintable() else " " for char in f"{path}: {text}")
 
 
-async def remains(
-    content: AsyncIterator[_T | LostContent],
+async def remains[T](
+    content: AsyncIterator[T | LostContent],
     size: int | None,
     on_loss: Callable[[str], None],
     position: int = 0,
-) -> AsyncGenerator[_T | bytes, None]:
+) -> AsyncGenerator[T | bytes]:
     """Yield the readable chunks of an exported file, which begin at `position`, and report what is lost.
 
     At least one chunk is yielded, unless even the beginning of the file is lost.

@@ -315,7 +315,7 @@ class BulkChanges:
             try:
                 while not change.is_complete:
                     change = await self.run(change, _ABANDONED_S / 2)
-            except (NoSuchFolder, BadQuery):
+            except NoSuchFolder, BadQuery:
                 await self._row.even_if_closed.delete(each.column)
         return has_others
 

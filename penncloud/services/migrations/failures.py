@@ -3,22 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable
-from typing import TypeVar
 
 from twisted.internet.defer import CancelledError
 
 from penncloud.store.table import Unavailable
 
-_T = TypeVar("_T")
 
-
-async def convert_each(items: Iterable[_T], convert: Callable[[_T], Awaitable[object]]) -> None:
+async def convert_each[T](items: Iterable[T], convert: Callable[[T], Awaitable[object]]) -> None:
     """Convert all items, even if some fail. Then raise the first error. An outage is raised at once."""
     failure: Exception | None = None
     for item in items:
         try:
             await convert(item)
-        except (CancelledError, Unavailable):
+        except CancelledError, Unavailable:
             raise
         except Exception as error:  # noqa: BLE001 - raised below
             failure = failure or error

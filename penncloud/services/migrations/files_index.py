@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.concurrency import retry_on_conflict
@@ -52,8 +52,6 @@ NAME_ROWS.columns(
     "NUMBER/OFFSET", BYTES, "version 0.3: like `v2/NUMBER/OFFSET`", key=(digits(20), digits(12))
 )
 _OLD_NAMES: Final = WHOLE_ROW.before(b"v3/")
-_K = TypeVar("_K")
-_V = TypeVar("_V")
 
 
 async def delete_old_names(tree: Tree[Read]) -> None:
@@ -80,11 +78,11 @@ async def build_index(tree: Tree[Edit]) -> None:
     )
 
 
-async def _repair(
+async def _repair[K, V](
     tree: Tree[Edit],
-    span: Span[_K, _V],
+    span: Span[K, V],
     steps: int,
-    check: Callable[[Records[_K, _V]], Awaitable[list[SubOperation]]],
+    check: Callable[[Records[K, V]], Awaitable[list[SubOperation]]],
 ) -> None:
     """Scan a range of cells page by page, and execute the repairs that `check` returns for each page.
 
@@ -92,7 +90,7 @@ async def _repair(
     """
 
     @retry_on_conflict
-    async def repair_page(rest: Span[_K, _V]) -> Records[_K, _V]:
+    async def repair_page(rest: Span[K, V]) -> Records[K, V]:
         page = await tree.row.page(rest, MAX_MUTATIONS // steps)
         if operations := await check(page):
             await tree.writable_row().mutate(operations)
@@ -120,8 +118,8 @@ async def _add_missing(tree: Tree[Read], page: Records[Any, Entry]) -> list[SubO
     return [*conditions, *(put for _, put in missing)]
 
 
-async def _delete_stray(
-    tree: Tree[Read], page: Records[_K, Any], locate: Callable[[_K], Location]
+async def _delete_stray[K](
+    tree: Tree[Read], page: Records[K, Any], locate: Callable[[K], Location]
 ) -> list[SubOperation]:
     locations = list(map(locate, page.keys()))
     operations: list[SubOperation] = []

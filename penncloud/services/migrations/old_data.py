@@ -94,7 +94,7 @@ class OldData:
         version = (await self._common.migrations.check()).complete
         try:
             await self._convert(_CLOUD, version)
-        except (CancelledError, Unavailable):
+        except CancelledError, Unavailable:
             raise
         except Exception as error:  # noqa: BLE001 - a damaged item of others must not stop the restore
             _log.warn("cannot convert all old data of the backup: {error}", error=str(error))
@@ -107,7 +107,7 @@ class OldData:
     async def _convert_or_postpone(self, owner: str, version: int) -> None:
         try:
             await self._convert(owner, version)
-        except (CancelledError, Unavailable):
+        except CancelledError, Unavailable:
             # After an outage, unconverted shares would be served without their limits until the job runs.
             raise
         except Exception:  # noqa: BLE001 - one owner must not keep the cloud from starting

@@ -549,7 +549,7 @@ class Content:
         self._old = old
         self._pieces = old.read()
         self._ledger = ledger
-        self._compared: AsyncGenerator[bytes, None] | None = None
+        self._compared: AsyncGenerator[bytes] | None = None
         self.sha256 = hashlib.sha256()
 
     async def next(self) -> bytes:
@@ -565,7 +565,7 @@ class Content:
                 return piece
         return b""
 
-    async def equals(self, read: Callable[[int | None], AsyncGenerator[bytes, None]]) -> bool:
+    async def equals(self, read: Callable[[int | None], AsyncGenerator[bytes]]) -> bool:
         """Compare the content with a local file, without storing it. `read(n)` yields that file's bytes.
 
         After a difference, `next` starts over, and takes the equal beginning from that file.
@@ -582,7 +582,7 @@ class Content:
                 equal_bytes += len(piece)
                 ahead = ahead[len(piece) :]
 
-        async def again() -> AsyncGenerator[bytes, None]:
+        async def again() -> AsyncGenerator[bytes]:
             if equal_bytes:
                 async with aclosing(read(equal_bytes)) as beginning:
                     async for each in beginning:

@@ -35,7 +35,7 @@ class Source:
 
     name: str
     size: int
-    content: Callable[[], AsyncGenerator[bytes, None]]
+    content: Callable[[], AsyncGenerator[bytes]]
 
 
 @frozen
@@ -83,7 +83,7 @@ async def read_documents(
     return texts + [None] * (len(sources) - len(half))
 
 
-async def _request(sources: Sequence[Source]) -> AsyncGenerator[bytes, None]:
+async def _request(sources: Sequence[Source]) -> AsyncGenerator[bytes]:
     yield msgspec.json.encode([(_extension(each.name), each.size) for each in sources]) + b"\n"
     for source in sources:
         async with aclosing(source.content()) as pieces:

@@ -56,7 +56,7 @@ class DataStyles:
             code = short_date_code(self._region) if is_day else ""
         try:
             text = code and format_number(_number(cell), code, self._region)
-        except (KeyError, ValueError):
+        except KeyError, ValueError:
             return ""
         # Unlike Excel, LibreOffice shows no decimal separator without decimals.
         return re.sub(r"(?<!\D)[.,](?!\d)", "", text, count=1) if ".#" in code else text
@@ -68,7 +68,7 @@ class DataStyles:
             if data_style := style.get("data-style-name"):
                 try:
                     return self._code(self._styles[False, data_style])
-                except (KeyError, ValueError):
+                except KeyError, ValueError:
                     return ""
             name = style.get("parent-style-name", "")
         return "General"

@@ -62,7 +62,7 @@ def _collect(blocks: Iterator[str]) -> tuple[str, str]:
             if size > MAX_HTML_CHARS:
                 return "".join(kept), _TOO_LONG
             kept.append(block)
-    except (TooLong, MemoryError):
+    except TooLong, MemoryError:
         return "".join(kept), _TOO_LONG
     except Exception:
         if not size:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator
-from typing import Final, Literal, TypeVar
+from typing import Final, Literal
 
 import msgspec
 
@@ -15,7 +15,6 @@ from penncloud.services.previews.renderer import CannotRender, Renderer
 MAX_PICTURE_BYTES: Final = 20_000_000
 _MAX_PHOTO_BYTES: Final = 500_000
 _PIECE_BYTES: Final = 256 * 1024
-_Result = TypeVar("_Result")
 
 
 async def make_photo(renderer: Renderer, client: str, picture: bytes) -> Photo:
@@ -31,17 +30,17 @@ async def make_logo(renderer: Renderer, client: str, picture: bytes) -> Logo:
     return await _render(renderer, client, picture, "logo", Logo)
 
 
-async def _render(
+async def _render[Result](
     renderer: Renderer,
     client: str,
     picture: bytes,
     kind: Literal["portrait", "logo"],
-    shape: type[_Result],
-) -> _Result:
+    shape: type[Result],
+) -> Result:
     if len(picture) > MAX_PICTURE_BYTES:
         raise BadProfile(tr("choose a photo of up to {limit} MB", limit=MAX_PICTURE_BYTES // 10**6))
 
-    async def pieces() -> AsyncGenerator[bytes, None]:
+    async def pieces() -> AsyncGenerator[bytes]:
         for start in range(0, len(picture), _PIECE_BYTES):
             yield picture[start : start + _PIECE_BYTES]
 

@@ -134,7 +134,7 @@ class Renderer:
         self._queue = FairQueue(_PROCESSES, _MAX_WAITING, _MAX_WAITING_PER_CLIENT)
 
     async def render(
-        self, client: str, kind: Kind, path: str, content: AsyncGenerator[bytes, None]
+        self, client: str, kind: Kind, path: str, content: AsyncGenerator[bytes]
     ) -> bytes:
         """Render a file in a child process: a picture as WebP, a text as HTML, others as their `Kind` says.
 
@@ -159,7 +159,7 @@ class Renderer:
         self,
         client: str,
         component: str,
-        content: AsyncGenerator[bytes, None],
+        content: AsyncGenerator[bytes],
         stored: PdfCache | None = None,
         region: str = "",
     ) -> bytes:
@@ -191,7 +191,7 @@ class Renderer:
             return pdf
         return await self._conversions.run(client, client, convert_once)
 
-    async def convert_to_xlsx(self, client: str, content: AsyncGenerator[bytes, None]) -> bytes:
+    async def convert_to_xlsx(self, client: str, content: AsyncGenerator[bytes]) -> bytes:
         """Convert a workbook that LibreOffice can read to xlsx. Raises the errors of `render`."""
         installation = self._find_libreoffice("calc")
         if installation is None:
@@ -206,7 +206,7 @@ class Renderer:
         self,
         kind: str,
         path: str,
-        content: AsyncGenerator[bytes, None],
+        content: AsyncGenerator[bytes],
         timeout_s: float = _TIMEOUT_S,
         locale: Locale = NEUTRAL,
     ) -> bytes:
@@ -284,7 +284,7 @@ class Decoder(Child):
     def inConnectionLost(self) -> None:
         self._is_reading = False
 
-    async def send(self, head: bytes, content: AsyncGenerator[bytes, None]) -> None:
+    async def send(self, head: bytes, content: AsyncGenerator[bytes]) -> None:
         """Write the child's whole input, unless it ends before."""
         flow_control = FlowControl()
         self.transport.registerProducer(flow_control, True)

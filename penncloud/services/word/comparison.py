@@ -21,7 +21,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence
 from itertools import chain
-from typing import Final, TypeVar
+from typing import Final
 
 from rapidfuzz.distance import Levenshtein, Postfix, Prefix
 
@@ -35,8 +35,6 @@ _VISIBLE: Final = frozenset(
 )
 # A shorter text can be deleted in one place and typed in another by chance.
 _MIN_MOVED_CHARS: Final = 30
-
-_Element = TypeVar("_Element", bound=Hashable)
 
 
 def check_changed_parts(old: Package, new: Package) -> None:
@@ -88,12 +86,12 @@ def _changed_tokens(old: Contents, new: Contents) -> Iterator[tuple[list[Token],
         yield from _changes(list(chain(*old_paragraphs)), list(chain(*new_paragraphs)))
 
 
-def _changes(
-    old: list[_Element], new: list[_Element]
-) -> Iterator[tuple[list[_Element], list[_Element]]]:
+def _changes[Element: Hashable](
+    old: list[Element], new: list[Element]
+) -> Iterator[tuple[list[Element], list[Element]]]:
     """Yield the old and the new elements of each changed range."""
     # rapidfuzz compares hashes, which could collide. So each distinct element gets a number.
-    numbers: dict[_Element, int] = {}
+    numbers: dict[Element, int] = {}
     old_numbers = [numbers.setdefault(each, len(numbers)) for each in old]
     new_numbers = [numbers.setdefault(each, len(numbers)) for each in new]
     spans: list[tuple[int, int, int, int]] = []

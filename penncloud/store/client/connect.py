@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager
-from typing import TYPE_CHECKING, Final, Protocol, TypeVar, cast
+from typing import TYPE_CHECKING, Final, Protocol, cast
 
 from msgspec.structs import replace
 from twisted.internet.defer import maybeDeferred
@@ -45,11 +45,8 @@ class _Client(Protocol):
     def stop(self) -> object: ...
 
 
-_C = TypeVar("_C", bound=_Client)
-
-
 @asynccontextmanager
-async def started(client: _C) -> AsyncIterator[_C]:
+async def started[C: _Client](client: C) -> AsyncIterator[C]:
     """Start a table, a directory or another client, and stop it after the block."""
     client.start()
     try:

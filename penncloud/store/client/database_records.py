@@ -93,7 +93,7 @@ class RecordsKey:
             return value if self.has_signed(name, value, sealed[:_SIGNATURE_BYTES]) else b""
         try:
             return self._cipher(name).decrypt(sealed[:_NONCE_BYTES], sealed[_NONCE_BYTES:], None)
-        except (InvalidTag, ValueError):
+        except InvalidTag, ValueError:
             return b""
 
     def _cipher(self, name: bytes) -> AESGCM:

@@ -139,7 +139,7 @@ class TabletLocator:
                         return
                 except DeferredTimeout:
                     has_timed_out = True
-                except (Disconnected, RpcBusy):
+                except Disconnected, RpcBusy:
                     pass
                 if address in self._coordinators:  # ask it last from now on
                     self._coordinators[address] = self._coordinators.pop(address)

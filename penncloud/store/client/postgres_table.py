@@ -74,7 +74,7 @@ WATCH_INTERVAL_S: Final = 0.25
 _FIRST_PAUSE_S: Final = 0.01
 _LONGEST_PAUSE_S: Final = 0.5
 
-_T = TypeVar("_T")
+T = TypeVar("T")
 _log = Logger()
 
 
@@ -352,11 +352,11 @@ class PostgresTable(ReadMethods, MutationMethods):
 
     async def _request(
         self,
-        attempt: Callable[[Session, bool], Deferred[_T]],
+        attempt: Callable[[Session, bool], Deferred[T]],
         deadline_s: float | None,
         *,
         is_urgent: bool = False,
-    ) -> _T:
+    ) -> T:
         """Call `attempt(session, is_repeated)` until it succeeds. Raises Unavailable."""
         timeout_s = DEFAULT_DEADLINE_S if deadline_s is None else deadline_s
         deadline = self._reactor.seconds() + timeout_s
@@ -364,7 +364,7 @@ class PostgresTable(ReadMethods, MutationMethods):
             raise Unavailable("the client has been stopped")
         await self._turns.acquire(timeout_s, is_urgent=is_urgent)
         session = self._idle.pop()
-        running: Deferred[_T] | None = None
+        running: Deferred[T] | None = None
         try:
             backoff = Backoff(self._environment.random, _FIRST_PAUSE_S, _LONGEST_PAUSE_S)
             is_repeated = False
@@ -443,9 +443,9 @@ def _within(row: bytes, start: bytes, stop: bytes) -> tuple[str, list[object]]:
     return FROM_COLUMN, [shard_of(row), row, start]
 
 
-def _with_timeout(running: Deferred[_T], timeout_s: float, clock: Any) -> Deferred[_T]:
+def _with_timeout[T](running: Deferred[T], timeout_s: float, clock: Any) -> Deferred[T]:
     """Return a Deferred with the result of `running`, which is not cancelled at the timeout."""
-    relay: Deferred[_T] = Deferred()
+    relay: Deferred[T] = Deferred()
 
     def forward(result: Any) -> None:
         if not relay.called:

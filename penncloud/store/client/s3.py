@@ -120,7 +120,7 @@ class Bucket:
 
     async def list_objects(
         self, prefix: str, after: str = ""
-    ) -> AsyncGenerator[list[StoredObject], None]:
+    ) -> AsyncGenerator[list[StoredObject]]:
         """Yield the objects with a prefix whose keys are greater than `after`, in pages."""
         prefix = self._url.prefix + prefix
 

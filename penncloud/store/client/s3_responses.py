@@ -169,7 +169,7 @@ def _parse(body: bytes) -> ElementTree.Element | None:
     try:
         # Servers send spaces first to keep the connection open during a slow request.
         return ElementTree.fromstring(body.lstrip())
-    except (ElementTree.ParseError, LookupError, ValueError):  # also for unknown encodings
+    except ElementTree.ParseError, LookupError, ValueError:  # also for unknown encodings
         return None
 
 

@@ -70,7 +70,7 @@ class ReadBarriers:
         self._last_request += 1
         try:
             self._node.read(self._last_request)
-        except (NotLeader, Overloaded):
+        except NotLeader, Overloaded:
             self._schedule(NO_LEADER_PAUSE_S)
         else:
             self._schedule(RETRY_S)

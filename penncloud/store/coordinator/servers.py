@@ -292,7 +292,7 @@ class Servers:
     async def _record_session(self, session: Session) -> None:
         try:
             await self._record(session.node, session.incarnation)
-        except (NoLeader, OutcomeUnknown):
+        except NoLeader, OutcomeUnknown:
             pass  # repeated by the next `record_all`
         except CallFailed as error:
             session.connection.drop(f"registration of {session.id} rejected: {error.text}")

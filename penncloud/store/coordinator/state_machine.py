@@ -14,7 +14,7 @@ that is applied is stored and returned to the others, so a delayed attempt canno
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Any, Final, NoReturn, TypeVar
+from typing import Any, Final, NoReturn
 
 import msgspec
 
@@ -59,8 +59,6 @@ MAX_RESERVED: Final = 64
 MAX_RECORDS: Final = 1000
 MAX_RECORD_BYTES: Final = 256 * 1024
 MAX_RECORDS_BYTES: Final = 4 * 1024 * 1024
-
-_R = TypeVar("_R", NodeRecord, TabletRecord)
 
 
 class _Rejection(Exception):
@@ -402,7 +400,7 @@ _HANDLERS: Final[dict[type[Any], Callable[[StateMachine, Any], Result]]] = {
 }
 
 
-def _replace(record: _R, **changes: Any) -> _R:
+def _replace[R: (NodeRecord, TabletRecord)](record: R, **changes: Any) -> R:
     """Typed `msgspec.structs.replace`."""
     return msgspec.structs.replace(record, **changes)
 

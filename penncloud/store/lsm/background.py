@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Collection
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from twisted.internet.defer import Deferred, fail
 from twisted.internet.interfaces import IDelayedCall, IReactorTime
 from twisted.python.failure import Failure
 
 from penncloud.store.lsm.errors import NoSuchTablet, Overloaded
-
-_J = TypeVar("_J")
 
 # Duration of a time slice, and of the pause after it: background work uses at most half of the time.
 _SLICE_S: Final = 0.002
@@ -69,7 +67,7 @@ def free_in_slices(clock: IReactorTime, unused: list[Any] | dict[Any, Any]) -> N
     clock.callLater(_PAUSE_S, free)
 
 
-class BackgroundWorker(ABC, Generic[_J]):
+class BackgroundWorker[J](ABC):
     """Runs jobs on tablets, one at a time. Subclasses choose and execute the jobs.
 
     Each job starts in a new reactor turn. After some failures, the next job starts `retry_s` seconds later.
@@ -90,15 +88,15 @@ class BackgroundWorker(ABC, Generic[_J]):
     # -- implemented by subclasses ------------------------------------------------------------
 
     @abstractmethod
-    def _choose(self, requested: Collection[int]) -> tuple[int, _J] | None:
+    def _choose(self, requested: Collection[int]) -> tuple[int, J] | None:
         """Return the next job and its tablet, or None. Tablets in `requested` come first."""
 
     @abstractmethod
-    async def _run(self, job: _J) -> None:
+    async def _run(self, job: J) -> None:
         """Execute a job."""
 
     @abstractmethod
-    def _must_pause(self, job: _J, failure: Failure | None) -> bool:
+    def _must_pause(self, job: J, failure: Failure | None) -> bool:
         """Handle the result of a job. Return whether to back off before the next job."""
 
     @abstractmethod
@@ -162,7 +160,7 @@ class BackgroundWorker(ABC, Generic[_J]):
         waiters = self._requested.pop(tablet, [])
         Deferred.fromCoroutine(self._run(job)).addBoth(self._finish, job, waiters)
 
-    def _finish(self, result: Failure | None, job: _J, waiters: list[Deferred[None]]) -> None:
+    def _finish(self, result: Failure | None, job: J, waiters: list[Deferred[None]]) -> None:
         failure = result if isinstance(result, Failure) else None
         self.is_running = False
         if self._must_pause(job, failure) and not self.is_closed:

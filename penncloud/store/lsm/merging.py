@@ -13,13 +13,12 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
 from operator import itemgetter
-from typing import Any, TypeVar
+from typing import Any
 
 from attrs import define
 
 from penncloud.store.lsm.memtable import FIRST_RUN_CELLS
 
-_T = TypeVar("_T")
 _key = itemgetter(0)
 
 
@@ -59,9 +58,9 @@ def _first_below(run: list[tuple[bytes, Any]], bound: bytes, start: int) -> int:
     return count - below
 
 
-def merged_runs(
-    sources: Sequence[Iterator[list[tuple[bytes, _T]]]], reverse: bool = False
-) -> Iterator[list[tuple[bytes, _T]]]:
+def merged_runs[T](
+    sources: Sequence[Iterator[list[tuple[bytes, T]]]], reverse: bool = False
+) -> Iterator[list[tuple[bytes, T]]]:
     """Merge streams of sorted cell lists into one. For equal keys, the cell of the earlier source wins.
 
     `sources` are ordered from new to old. Their lists must not be empty.
@@ -81,7 +80,7 @@ def merged_runs(
                 run = run + more
         remaining.append(_Source(run, runs, ended))
     if len(remaining) > 1 and all(source.ended for source in remaining):
-        whole: dict[bytes, _T] = {}
+        whole: dict[bytes, T] = {}
         for source in remaining:
             whole.update(source.run)
         yield sorted(whole.items(), reverse=reverse)
@@ -94,7 +93,7 @@ def merged_runs(
         if len(parts) == 1:  # Sources hardly overlap if the cells were written in order.
             yield parts[0]
             continue
-        merged: dict[bytes, _T] = {}
+        merged: dict[bytes, T] = {}
         for part in parts:
             merged.update(part)
         # Keys are unique, so only keys are compared.

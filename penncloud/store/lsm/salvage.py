@@ -119,7 +119,7 @@ class _SalvagedTable:
         try:
             self._file = self._file or self._disk.open_read(self.path)
             salt = self.table.salt if self.table else find_salt(self._file)
-        except (FileNotFoundError, DiskError):
+        except FileNotFoundError, DiskError:
             salt = None
         if self._file is not None and salt is not None:
             self._salt, self._blocks = salt, list(find_blocks(self._file, salt))
@@ -163,7 +163,7 @@ class _SalvagedTable:
         try:
             data = self._file.pread(*found.place)
             block = Block(decode_part(data, self._salt, found.place[0], self.path))
-        except (DiskError, TableDamaged):  # A failing disk can lose more while it is read.
+        except DiskError, TableDamaged:  # A failing disk can lose more while it is read.
             if (lost := (found.first_key, found.last_key + b"\0")) not in self.lost:
                 self.lost.append(lost)
             return []

@@ -110,7 +110,7 @@ def _read_manifest_copy(disk: Disk) -> Manifest | None:
     """Return the copy, unless it is damaged, or outdated because an older release has run since."""
     try:
         copy = decode_manifest(disk.read(_MANIFEST_COPY), _MANIFEST_COPY)
-    except (FileNotFoundError, StoreDamaged, DiskError):
+    except FileNotFoundError, StoreDamaged, DiskError:
         return None
     needed = [*map(table_path, copy.tables()), *map(meta_path, copy.metas())]
     if copy.log_from:

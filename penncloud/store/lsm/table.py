@@ -128,7 +128,7 @@ class Table:
             raise TableDamaged(path, 0, str(error)) from error
         try:
             self._read_footer()
-        except (TableDamaged, NewerFormat):
+        except TableDamaged, NewerFormat:
             self.file.close()
             raise
 

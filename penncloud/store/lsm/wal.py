@@ -213,7 +213,7 @@ class WriteAheadLog:
         except DiskFailed:
             # The server stops after this error.
             return
-        except (DiskError, FileExistsError):
+        except DiskError, FileExistsError:
             if file is not None:
                 close_quietly(file)
             self._remove_file(number)

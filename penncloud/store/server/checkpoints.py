@@ -205,7 +205,7 @@ class CheckpointTransfers:
                         f"received a piece at {piece.offset} instead of {incoming.received_bytes}"
                     )
                 await incoming.write(piece.data)
-            except (StoreDamaged, TableDamaged):
+            except StoreDamaged, TableDamaged:
                 await self.forget(tablet)
                 raise
         self.received_bytes += len(piece.data)
@@ -235,7 +235,7 @@ class CheckpointTransfers:
             if piece.base != self.partial(tablet):
                 raise StoreDamaged("the beginning of the copy has changed")
             resumed = self._engine.resume_import(piece.source, piece.checkpoint.number, piece.data)
-        except (StoreDamaged, TableDamaged, DiskError):
+        except StoreDamaged, TableDamaged, DiskError:
             await self.forget(tablet)
             raise
         self._incoming[tablet].close()
@@ -256,7 +256,7 @@ class CheckpointTransfers:
         incoming = self._expected(tablet, source, checkpoint)
         try:
             found = await self._engine.finish_import(incoming)
-        except (TableDamaged, StoreDamaged):
+        except TableDamaged, StoreDamaged:
             await self.forget(tablet)
             raise
         self._incoming.pop(tablet, None)

@@ -40,7 +40,7 @@ class AccountPages(LoginSteps):
         if request.uri == SERVING_TARGET:
             try:
                 await self._cloud.migrations.version(_PROBE_DEADLINE_S)
-            except (Unavailable, StorageFailed):
+            except Unavailable, StorageFailed:
                 # Not status 503, which the graphs would show as a failed request of a user.
                 return b"the store does not answer\n"
         return b"ok\n"

@@ -148,7 +148,7 @@ async def graphs_of(context: WebContext, request: WebRequest) -> Graphs:
         series = await context.cloud.feature(ClusterFeature).history.series(
             chosen.name, _DEADLINE_S
         )
-    except (Unavailable, StorageFailed):
+    except Unavailable, StorageFailed:
         return Graphs(chosen)
     start = series.points[0].start.timestamp()
     return Graphs(

@@ -87,7 +87,7 @@ class OverviewPages(ClusterPages):
                 self._cloud.accounts.count(MAX_COUNTED + 1, PATIENCE_S),
                 self._cloud.groups.count(MAX_COUNTED + 1, PATIENCE_S),
             )
-        except (Unavailable, StorageFailed):
+        except Unavailable, StorageFailed:
             return None
 
     async def _graphs(self, request: WebRequest) -> Graphs | None:

@@ -462,7 +462,7 @@ def _time(text: str, zone: tzinfo | None = None) -> Time:
         if zone is None or not isinstance(value, datetime):
             return value
         return value.astimezone(zone) if value.tzinfo else value.replace(tzinfo=zone)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise BadEvent(f"“{text}” is not a date or time") from None
 
 

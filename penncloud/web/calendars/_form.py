@@ -84,7 +84,7 @@ def _proposed(query: Form, now: datetime, zone: tzinfo) -> When:
         if query.text("all_day", ""):
             return When.of(start.date(), end.date(), zone)
         return When.of(start, end, zone)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         day = read_day(query.text("date", "")) or now.date()
         start = datetime(day.year, day.month, day.day, min(now.hour + 1, 23))
         return When.of(start, start + timedelta(hours=1), zone)
@@ -222,7 +222,7 @@ class EventForm(Pages):
         opened, typed = _read_form(request)
         try:
             event = await open_event(self._context, request, key, name)
-        except (NoSuchObject, NoSuchCollection):
+        except NoSuchObject, NoSuchCollection:
             problem = tr(
                 "While you were editing, this event was deleted or moved. Save to add it as a new one."
             )

@@ -37,7 +37,7 @@ def _moment_text(day: str, clock: str) -> str:
     typed = f"{day} {clock}".strip()
     try:
         return date_text(datetime.fromisoformat(typed), "yMMMdjm" if clock else "yMMMd")
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return typed
 
 

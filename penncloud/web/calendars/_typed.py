@@ -9,7 +9,7 @@ from __future__ import annotations
 import unicodedata
 from collections.abc import Sequence
 from datetime import UTC, date, datetime, timedelta, tzinfo
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 import msgspec
@@ -40,7 +40,6 @@ from penncloud.web.core.forms import Form, parse_number
 _YEARS: Final = range(1000, 9990)
 # The fields of `Typed` that have lists of people.
 PEOPLE_FIELDS: Final = ("attendees", "optional")
-_T = TypeVar("_T")
 
 
 def read_day(text: str) -> date | None:
@@ -52,14 +51,14 @@ def read_day(text: str) -> date | None:
     return day if day.year in _YEARS else None
 
 
-def read_choice(text: str, choices: Sequence[_T], refusal: str) -> _T:
+def read_choice[T](text: str, choices: Sequence[T], refusal: str) -> T:
     for each in choices:
         if each == text:
             return each
     raise WebError(400, refusal)
 
 
-def read_json(form: Form, name: str, kind: type[_T]) -> _T:
+def read_json[T](form: Form, name: str, kind: type[T]) -> T:
     """Decode a hidden JSON field, such as the form's original values in `opened`. Raises WebError."""
     try:
         return msgspec.json.decode(form.text(name), type=kind)
@@ -148,7 +147,7 @@ class When(msgspec.Struct, frozen=True):
 def _moment(day: date, clock: str, zone: tzinfo) -> datetime:
     try:
         moment = datetime.combine(day, read_clock(clock), zone)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise BadEvent(tr("enter the start and end times, such as 14:30")) from None
     if moment.astimezone(UTC).astimezone(zone).time() != moment.time():
         raise BadEvent(

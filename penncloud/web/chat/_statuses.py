@@ -91,7 +91,7 @@ def _base_of(form: Form) -> Base:
     """
     try:
         seen = decode_input(form.text("seen", ""), Status | None)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return read_base(form)
     return read_base(form).with_defaults(status_fields(seen))
 

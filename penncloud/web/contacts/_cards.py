@@ -126,7 +126,7 @@ class CardPages(Pages):
         form, picture = request.form_with_file("photo")
         try:
             return await self._save(request, form, picture, await self._to_edit(request, key, name))
-        except (NoSuchContact, NoSuchCollection):
+        except NoSuchContact, NoSuchCollection:
             if not read_base(form):
                 raise
         typed = _Typed(read_fields(form, Fields()), typed_birthday(form), key)

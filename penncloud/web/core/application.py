@@ -536,7 +536,7 @@ def json_response(request: WebRequest, value: Any) -> bytes:
 
 
 async def send_download(
-    request: WebRequest, name: str, content_type: str, pieces: AsyncGenerator[bytes, None]
+    request: WebRequest, name: str, content_type: str, pieces: AsyncGenerator[bytes]
 ) -> None:
     """Send a file while it is written. If it fails after its first piece, the connection is aborted."""
     async with contextlib.aclosing(pieces):

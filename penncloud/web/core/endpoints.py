@@ -34,7 +34,7 @@ from collections.abc import (
     Sequence,
 )
 from functools import cached_property
-from typing import Annotated, Any, Final, Generic, TypeVar, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, Final, TypeVar, get_args, get_origin, get_type_hints
 
 import msgspec
 from attrs import frozen
@@ -46,7 +46,7 @@ from penncloud.web.core.request import WebRequest
 
 MAX_PAGE_ITEMS: Final = 500
 _DEFAULT_PAGE_ITEMS: Final = 100
-_T = TypeVar("_T")
+T = TypeVar("T")
 
 
 def matching(pattern: str, words: str, **constraints: Any) -> Meta:
@@ -94,10 +94,10 @@ class Refusal:
 
 
 @frozen
-class Page(Generic[_T]):
+class Page[T]:
     """One page of a list. If more items follow, `after` is the sort key of its last item (see `Paging`)."""
 
-    items: Sequence[_T]
+    items: Sequence[T]
     after: str = ""
 
 
@@ -111,12 +111,12 @@ class Paging:
     after: str
     limit: int
 
-    def cut(self, items: Iterable[_T], position: Callable[[_T], str]) -> Page[_T]:
+    def cut(self, items: Iterable[T], position: Callable[[T], str]) -> Page[T]:
         """Return the requested page from a complete list of items, sorted by their unique positions."""
         following = sorted((each for each in items if position(each) > self.after), key=position)
         return self.page(following, position)
 
-    def page(self, following: Sequence[_T], position: Callable[[_T], str]) -> Page[_T]:
+    def page(self, following: Sequence[T], position: Callable[[T], str]) -> Page[T]:
         """Build a page from the items after `after`. An item beyond `limit` signals that more follow."""
         shown = following[: self.limit]
         return Page(shown, position(shown[-1]) if len(following) > len(shown) else "")
@@ -127,7 +127,7 @@ class Download:
     """A zip file response, which is streamed while it is generated."""
 
     name: str
-    pieces: AsyncGenerator[bytes, None]
+    pieces: AsyncGenerator[bytes]
 
 
 @frozen

@@ -293,7 +293,7 @@ class WebRequest(ClientRequest):
         if self.is_gone:
             raise ClientGone("the client closed the connection")
 
-    async def send_all(self, pieces: AsyncGenerator[bytes, None]) -> None:
+    async def send_all(self, pieces: AsyncGenerator[bytes]) -> None:
         """Send the rest of the response and complete it. Raises ClientGone.
 
         The headers are sent with the first piece, so an earlier error can still set the status.

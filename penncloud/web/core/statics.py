@@ -117,7 +117,7 @@ def _read_minified(directory: Path, hashes: dict[str, str]) -> Minified | None:
     """Return the minified files, if they were made from exactly the files with these hashes."""
     try:
         minified = msgspec.json.decode((directory / _MINIFIED).read_bytes(), type=Minified)
-    except (FileNotFoundError, msgspec.DecodeError):
+    except FileNotFoundError, msgspec.DecodeError:
         return None
     sources = {name: x for name, x in minified.sources.items() if Path(name).suffix in _TYPES}
     return minified if sources == hashes else None

@@ -142,7 +142,7 @@ class Editor(FilePages):
         edit = request.json(_Edit)
         folder = await self._home(request).folder(edit.folder)
 
-        async def content() -> AsyncGenerator[bytes, None]:
+        async def content() -> AsyncGenerator[bytes]:
             yield edit.text.encode("utf-8-sig")[:MAX_NOTE_BYTES]
 
         url = url_of((*folder.names, edit.name[-255:]))

@@ -38,7 +38,7 @@ _log = Logger()
 class ViewedContent:
     """The content of a file in the viewer. `read` yields its first bytes, up to a given limit."""
 
-    read: Callable[[int], AsyncGenerator[bytes, None]]
+    read: Callable[[int], AsyncGenerator[bytes]]
     etag: str
     stored_pdf: Callable[[str], StoredPdf] | None = None  # for a region
 

@@ -168,7 +168,7 @@ class Tus(FilePages):
             try:
                 await uploads.finish(*place, replace=file.replace, modified=file.modified)
                 return
-            except (NameTaken, Changed, FileLocked):
+            except NameTaken, Changed, FileLocked:
                 pass  # The file has been changed or locked during the upload, so both are kept.
         await uploads.finish(*place, keep_both=True, modified=file.modified)
 

@@ -112,8 +112,8 @@ async def send_zip(
 
 
 async def _padded(
-    content: AsyncGenerator[bytes, None], size: int, on_lost: Callable[[], None]
-) -> AsyncGenerator[bytes, None]:
+    content: AsyncGenerator[bytes], size: int, on_lost: Callable[[], None]
+) -> AsyncGenerator[bytes]:
     """Yield a content. If it is damaged, fill it up with zeros, because its size has been sent."""
     position = 0
     with skipping_lost():

@@ -136,7 +136,7 @@ class ShareFields:
         text = self._form.text("attributes", "")
         try:
             attributes = msgspec.json.decode(text or "null", type=list[_Attribute] | None)
-        except (msgspec.DecodeError, RecursionError):
+        except msgspec.DecodeError, RecursionError:
             self.warnings.append(
                 "attributes has no effect, because it is not a list of attributes."
             )

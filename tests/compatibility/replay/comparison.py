@@ -71,7 +71,7 @@ class Simplifier:
                 return self._json(json.loads(text))
             if text.startswith("<"):
                 return self._xml(ElementTree.fromstring(text))
-        except (ValueError, ElementTree.ParseError):
+        except ValueError, ElementTree.ParseError:
             pass
         return self._lines(text)
 

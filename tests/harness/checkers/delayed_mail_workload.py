@@ -120,7 +120,7 @@ class DelayedMail(Workload):
         change = scheduling.cancel if kind == "cancel" else scheduling.send_now
         try:
             await change(self._mailbox, message)
-        except (AlreadySent, NotScheduled):
+        except AlreadySent, NotScheduled:
             return False
         return True
 

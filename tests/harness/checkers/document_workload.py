@@ -75,7 +75,7 @@ class Documents(Workload):
             await uploads.write_file(
                 ROOT, file.name, f"{text}{line}\n".encode(), replace=file.version
             )
-        except (Changed, NameTaken):
+        except Changed, NameTaken:
             return False
         return True
 

@@ -192,6 +192,6 @@ def _repeat(line: bytes, size_bytes: int) -> bytes:
     return line * -(-size_bytes // len(line))
 
 
-async def _join(content: AsyncGenerator[bytes, None]) -> bytes:
+async def _join(content: AsyncGenerator[bytes]) -> bytes:
     async with aclosing(content) as pieces:
         return b"".join([piece async for piece in pieces])

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Awaitable, Callable
-from typing import Any, ClassVar, Final, TypeVar
+from typing import Any, ClassVar, Final
 
 from attrs import define, field, frozen
 from twisted.internet.task import deferLater
@@ -29,8 +29,6 @@ from tests.harness.checkers.history import History, Operation, Outcome
 SETTLE_S: Final = 30.0
 # Time for jobs after all faults have ended. It covers an expired lease and the pause after several failures.
 BACKGROUND_S: Final = 120.0
-
-_T = TypeVar("_T")
 
 
 @frozen
@@ -115,7 +113,7 @@ class Workload:
             result = await asking
         except Conflict as conflict:
             self.history.done(operation, (conflict.value,))
-        except (LimitExceeded, NoSuchNode):
+        except LimitExceeded, NoSuchNode:
             self.history.failed(operation)
         except Unavailable:
             pass
@@ -135,7 +133,7 @@ class Workload:
         return sum(o.outcome is Outcome.DONE for o in operations), len(operations)
 
 
-async def must_succeed(what: str, asking: Awaitable[_T]) -> _T:
+async def must_succeed[T](what: str, asking: Awaitable[T]) -> T:
     """Return the result of an operation. Raises LivenessError if it fails."""
     try:
         return await asking

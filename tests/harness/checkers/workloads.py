@@ -178,7 +178,7 @@ class Bank(Workload):
         table, deadline_s = user.access.table, user.deadline_s
         try:
             cells = (await table.scan(self._row, deadline_s=deadline_s)).cells
-        except (Unavailable, StorageFailed):
+        except Unavailable, StorageFailed:
             return
         if not cells:
             opening = [IfVersion(account, 0) for account in self._ACCOUNTS]
@@ -202,7 +202,7 @@ class Bank(Workload):
         table = user.access.table
         try:
             cells = await table.get_many(self._row, self._ACCOUNTS, deadline_s=user.deadline_s)
-        except (Unavailable, StorageFailed):
+        except Unavailable, StorageFailed:
             return
         if any(cells):
             self._audit(user, [int(cell.value) for cell in cells if cell])
@@ -335,7 +335,7 @@ class Counters(Appends):
         key, table = user.rng.choice(self._keys), user.access.table
         try:
             page = await table.scan(key.encode(), limit=3, reverse=True, deadline_s=user.deadline_s)
-        except (Unavailable, StorageFailed):
+        except Unavailable, StorageFailed:
             return
         if page.cells:
             _, last, newest = page.cells

@@ -14,7 +14,7 @@ def on_notification(network, kind, callback):
             if not isinstance(envelope, Notification):
                 return
             msgspec.msgpack.decode(envelope.body, type=kind)
-        except (BadFrame, msgspec.ValidationError):
+        except BadFrame, msgspec.ValidationError:
             return
         callback(socket.getHost())
 

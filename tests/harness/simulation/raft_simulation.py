@@ -310,7 +310,7 @@ class RaftSimulation:
                 node.transfer(self.rng.choice(self.names))
             else:
                 self.change_membership(node)
-        except (NotLeader, Overloaded, InvalidMembershipChange):
+        except NotLeader, Overloaded, InvalidMembershipChange:
             pass
 
     def snapshot(self, host: Host) -> None:

@@ -94,7 +94,7 @@ class Restores(Workload):
                 await deferLater(user.access.environment.reactor, user.rng.uniform(0, 2))
             if self._waiting:
                 await self._restore(user)
-        except (Unavailable, SnapshotLost):
+        except Unavailable, SnapshotLost:
             pass
         except StorageFailed as error:
             if error.code not in ("DISK", "DAMAGED", "FAILED"):

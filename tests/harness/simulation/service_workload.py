@@ -300,7 +300,7 @@ class ServiceWorkload(Workload):
             f"From: <friend@example.org>\r\nTo: <{recipient}>\r\nSubject: {subject}\r\n\r\nHi.\r\n"
         )
 
-        async def body() -> AsyncGenerator[bytes, None]:
+        async def body() -> AsyncGenerator[bytes]:
             yield text.encode()
 
         content = Content(len(text), body)

@@ -38,7 +38,7 @@ def skewed_clock(
             looked_s = moment_s
             try:
                 ahead_s = int(file.read_text("ascii"))
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 return wall() + ahead_s
         return wall() + ahead_s
 

@@ -17,7 +17,7 @@ import random
 import re
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from attrs import define, field, frozen
 from twisted.internet.defer import Deferred, FirstError, gatherResults
@@ -62,8 +62,6 @@ _MAX_ERRORS: Final = 3
 _INTERNAL_ERROR: Final = re.compile(
     r"#critical\]|Unhandled [Ee]rror|Traceback \(most recent call last\)|of a checkpoint are missing"
 )
-
-_T = TypeVar("_T")
 
 
 @frozen
@@ -361,7 +359,7 @@ class Run:
                         yield f"internal error: {server}: {line.strip()[:200]} (see {file})"
 
 
-async def _gather(parameters: Sequence[Deferred[_T]]) -> list[_T]:
+async def _gather[T](parameters: Sequence[Deferred[T]]) -> list[T]:
     """Wait for all results. Raises the first failure itself instead of FirstError."""
     try:
         return await gatherResults(parameters, consumeErrors=True)

@@ -58,7 +58,7 @@ class RecoveryTests(SynchronousTestCase):
                 disk.begin = begin
                 try:
                     self.recover(disk)
-                except (DiskFull, Stuck):
+                except DiskFull, Stuck:
                     pass
                 else:
                     if next(writes) <= number:

@@ -134,7 +134,7 @@ class Dovecot:
     def _accepts_logins(self) -> bool:
         try:
             self.client("nobody").logout()
-        except (OSError, imaplib.IMAP4.error):
+        except OSError, imaplib.IMAP4.error:
             return False
         return True
 

@@ -42,7 +42,7 @@ endstream endobj
 trailer <</Root 1 0 R>>""" % (len(zlib.compress(content)), zlib.compress(content))
 
 
-async def pieces(content: bytes) -> AsyncGenerator[bytes, None]:
+async def pieces(content: bytes) -> AsyncGenerator[bytes]:
     for start in range(0, len(content), 500_000):
         yield content[start : start + 500_000]
 

@@ -119,7 +119,7 @@ class RendererTests(TestCase):
         """The file can be rendered later."""
         watching = WatchingReactor(self)
 
-        async def content() -> AsyncGenerator[bytes, None]:
+        async def content() -> AsyncGenerator[bytes]:
             os.kill((await until(watching.children))[0], signal.SIGKILL)
             yield image_file((64, 64))
 
@@ -129,7 +129,7 @@ class RendererTests(TestCase):
     async def test_errors_of_the_source(self) -> None:
         """If the content cannot be read, the child ends, and the error is passed on."""
 
-        async def broken() -> AsyncGenerator[bytes, None]:
+        async def broken() -> AsyncGenerator[bytes]:
             yield b"\x89PNG"
             raise ZeroDivisionError
 

@@ -36,7 +36,7 @@ class WatchingReactor(SkippingReactor):
         for path in Path("/proc").glob("[0-9]*/stat"):
             try:
                 parent = int(path.read_bytes().rpartition(b")")[2].split()[1])
-            except (FileNotFoundError, ProcessLookupError):
+            except FileNotFoundError, ProcessLookupError:
                 continue
             if parent == self.parents[-1].pid:
                 found.append(int(path.parent.name))

@@ -140,7 +140,7 @@ class FlushTests(SynchronousTestCase):
                         version += 1
                         machine.write(1, version, put("row", str(version), "x" * 700))
                         machine.settle(0.2)
-                except (Stuck, DiskFull):
+                except Stuck, DiskFull:
                     pass
                 found = machine.reopen(crash=True)
                 self.assertEqual((found[2].damaged, found[2].tail), ("", waiting), operation)

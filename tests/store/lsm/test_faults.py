@@ -241,7 +241,7 @@ class EveryOperationTests(SynchronousTestCase):
             machine.disk.faults[at] = Fault.FAIL
             try:
                 workload.run()
-            except (DiskFailed, DiskError, TabletDamaged, TableDamaged, Stuck):
+            except DiskFailed, DiskError, TabletDamaged, TableDamaged, Stuck:
                 failures += 1
             self.flushLoggedErrors(DiskError, TableDamaged)
             try:
@@ -262,7 +262,7 @@ class EveryOperationTests(SynchronousTestCase):
                 machine.settle(10)
                 self.flushLoggedErrors(TableDamaged)
                 self.assertEqual(start(restarted(machine)), workload.known, f"flip at {at}")
-            except (TabletDamaged, TableDamaged, StoreDamaged):
+            except TabletDamaged, TableDamaged, StoreDamaged:
                 self.flushLoggedErrors(TableDamaged)
                 reported += 1
         self.assertGreater(reported, 8)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Coroutine, Mapping
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import msgspec
 from twisted.internet.defer import Deferred, succeed
@@ -34,8 +34,6 @@ from penncloud.store.trace import Tracer
 from penncloud.store.wire.messages import Mutation, RequestId
 from tests.harness.memory_disk import MemoryDisk
 from tests.store.server.memory_engine import MemoryEngine
-
-_T = TypeVar("_T")
 
 # No other server can have a lease, so a primary serves immediately.
 NO_LEASES = Options(leases=LeaseTimes(0.0, 0.0))
@@ -152,8 +150,8 @@ async def _ignore(_assign: Assign) -> None:
     pass
 
 
-def now(coroutine: Coroutine[Deferred[Any], Any, _T]) -> _T:
+def now[T](coroutine: Coroutine[Deferred[Any], Any, T]) -> T:
     """Return the result of a coroutine that does not wait."""
-    results: list[_T] = []
+    results: list[T] = []
     Deferred.fromCoroutine(coroutine).addCallback(results.append)
     return results[0]

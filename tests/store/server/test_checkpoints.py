@@ -239,7 +239,7 @@ class TransferTests(SynchronousTestCase):
             disk.faults[fault_at] = Fault.FAIL
             try:
                 fetch(self.sender, receiver, self.checkpoint)
-            except (DiskFailed, TableDamaged, Incomplete):
+            except DiskFailed, TableDamaged, Incomplete:
                 # Data that cannot be read is received again.
                 failed += 1
             reached = disk.operations > fault_at
@@ -282,7 +282,7 @@ class TransferTests(SynchronousTestCase):
                 try:
                     fetch(self.sender, receiver, self.checkpoint)
                     break
-                except (StoreDamaged, TableDamaged):
+                except StoreDamaged, TableDamaged:
                     spoiled += 1
                     self.assertIsNone(receiver.transfers.staged(1))
             try:

@@ -60,7 +60,7 @@ def _parse_time(text: str) -> str:
 def _parse_zone(text: str) -> str:
     try:
         return ZoneInfo(text.strip()).key
-    except (ZoneInfoNotFoundError, ValueError, OSError):
+    except ZoneInfoNotFoundError, ValueError, OSError:
         raise BadPlan(tr("“{zone}” is not a time zone such as Europe/Berlin", zone=text)) from None
 
 

@@ -469,7 +469,7 @@ async def _compare(
                 None if new is None else declaration.codec.decode(new),
             )
             value = await rule.carry(cell)
-        except (ValueError, msgspec.MsgspecError):
+        except ValueError, msgspec.MsgspecError:
             name = row.decode(errors="replace")
             text = f"A cell `{rule.pattern}` in {name} is damaged, and returns as in the backup."
             comparison.cannot_tell("damage", name, text)

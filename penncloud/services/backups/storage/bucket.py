@@ -193,7 +193,7 @@ class BucketFiles:
         """Return the lifecycle rules, if there are any and the access key may read them."""
         try:
             response = self._client.get_bucket_lifecycle_configuration(Bucket=self._bucket)
-        except (BotoCoreError, ClientError, ResponseParserError):
+        except BotoCoreError, ClientError, ResponseParserError:
             return []
         return list(response.get("Rules", ()))
 

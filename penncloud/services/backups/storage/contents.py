@@ -269,7 +269,7 @@ class _Search:
             text = b"".join(self._read(cell) for name in names if (cell := self._find(*name)))
             try:
                 parts = decode_json(text, list[BlobRef])
-            except (msgspec.MsgspecError, UnicodeDecodeError):
+            except msgspec.MsgspecError, UnicodeDecodeError:
                 parts = []
                 self.gaps[names[0]] = Gap(needed_by, is_absent=False)
             for part in parts:

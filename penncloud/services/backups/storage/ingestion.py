@@ -221,7 +221,7 @@ class Ingestion:
         if tablet.hi < HASH_SPACE or len(done) > 1:
             self._checkpoints.add_tablet(len(done), done[-1])
 
-    def _read(self, tablets: Sequence[Tablet]) -> Generator[_Batch | None, None, None]:
+    def _read(self, tablets: Sequence[Tablet]) -> Generator[_Batch | None]:
         """Yield the batches of consecutive tablets, and None after each tablet."""
         with closing(Scratch(SavedCell)) as scratch:
             cursor = Cursor(_sorted_runs(self._repository, self._manifest, scratch, tablets[0].lo))
@@ -234,7 +234,7 @@ class Ingestion:
         saved = map(itemgetter(1), chain.from_iterable(cursor.up_to(hash_key(tablet.hi))))
         for batch in batches(saved, self._manifest):
             keys = keys_of(batch)
-            is_sorted = all(map(lt, [last_key, *keys], keys))
+            is_sorted = all(map(lt, [last_key, *keys], keys, strict=False))
             if not (is_sorted and _are_within_limits(batch)):
                 raise BackupDamaged(f"{label}: {self._manifest.name} has invalid or unsorted cells")
             last_key = keys[-1]

@@ -22,7 +22,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
 from operator import attrgetter, itemgetter
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final, TypeAlias
 from zlib import crc32
 
 import google_crc32c
@@ -42,7 +42,6 @@ from penncloud.store.server.backup_messages import DELETED, SnapshotCell
 _MAX_FRAME_BYTES: Final = 64 * 1024 * 1024
 _FRAME_HEADER_BYTES: Final = 8
 
-_T = TypeVar("_T")
 
 # Limits for the layers of a tablet. In the first, all layers of one backup count as one.
 MAX_LAYERS: Final = 32
@@ -63,9 +62,9 @@ def encode_frame(content: object) -> bytes:
     return len(payload).to_bytes(4, "big") + checksum(payload) + payload
 
 
-def read_frames(
-    files: Files, name: str, kind: type[_T], *, skip: int = 0, offset: int = 0
-) -> Iterator[_T]:
+def read_frames[T](
+    files: Files, name: str, kind: type[T], *, skip: int = 0, offset: int = 0
+) -> Iterator[T]:
     """Yield the contents of the frames from `offset` on, without the first `skip`. Raises BackupDamaged."""
     decoder = msgspec.msgpack.Decoder(kind)
     try:

@@ -10,7 +10,7 @@ import contextlib
 from collections.abc import Iterable, Iterator
 from itertools import chain
 from operator import itemgetter
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 import google_crc32c
 
@@ -40,9 +40,6 @@ class Wanted(Protocol):
 
     @property
     def crc32c(self) -> int: ...
-
-
-_W = TypeVar("_W", bound=Wanted)
 
 
 class SavedBackup:
@@ -83,14 +80,14 @@ def newest_first(repository: Repository) -> Iterator[SavedBackup]:
     for name in reversed(repository.names()):
         try:
             manifest = repository.manifest(name)
-        except (BackupDamaged, NoSuchBackup):
+        except BackupDamaged, NoSuchBackup:
             continue
         yield SavedBackup(repository, manifest)
 
 
-def find_values(
-    repository: Repository, wanted: Iterable[_W]
-) -> Iterator[tuple[_W, Manifest, bytes]]:
+def find_values[W: Wanted](
+    repository: Repository, wanted: Iterable[W]
+) -> Iterator[tuple[W, Manifest, bytes]]:
     """Yield each cell that a backup has with the same size and checksum, with that backup and the value.
 
     The newest backup with an intact copy is used. Versions are not compared, because a restore changes them.

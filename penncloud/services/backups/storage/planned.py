@@ -271,5 +271,5 @@ class PlannedRun:
                 and saved_data_version(repository, manifest) < DATA_VERSION
                 and saved_data_version(repository, repository.manifest(successor)) >= DATA_VERSION
             )
-        except (BackupDamaged, NoSuchBackup, DataTooNew):
+        except BackupDamaged, NoSuchBackup, DataTooNew:
             return False

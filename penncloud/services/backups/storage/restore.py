@@ -176,7 +176,7 @@ async def restore_backup(
     await _advance_versions(manifest, target)
     try:
         await _verify(manifest, target, substitutes, kept_rows, digest)
-    except (VerificationFailed, StorageFailed):
+    except VerificationFailed, StorageFailed:
         await backups_row.delete(RESTORE_WRITES)
         raise
     # The moment of the backup can be in the middle of a conversion or a job.

@@ -5,44 +5,42 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Iterable, Iterator
 from types import GenericAlias
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 import msgspec
 import zstandard
 
 from penncloud.platform.errors import ConfigurationError
 
-_T = TypeVar("_T")
-
 # Items that are compressed together, at least.
 _SPOOLED_ITEMS: Final = 500
 
 
-class Scratch(Generic[_T]):
+class Scratch[T]:
     """A key-value map that spills to an anonymous temporary file above 16 MB. Add all items before reading.
 
     The methods raise ConfigurationError if that file cannot be written. Threads may take turns to use it.
     """
 
-    def __init__(self, kind: type[_T]) -> None:
+    def __init__(self, kind: type[T]) -> None:
         self._decode = msgspec.msgpack.Decoder(kind).decode
         self._is_indexed = False
         self._database = sqlite3.connect("", check_same_thread=False)
         self._database.execute("PRAGMA cache_size = -16000")
         self._database.execute("CREATE TABLE items (key, value)")
 
-    def add(self, items: Iterable[tuple[bytes, _T]]) -> None:
+    def add(self, items: Iterable[tuple[bytes, T]]) -> None:
         encoded = ((key, msgspec.msgpack.encode(value)) for key, value in items)
         try:
             self._database.executemany("INSERT INTO items VALUES (?, ?)", encoded)
         except sqlite3.OperationalError as error:
             raise _no_space(error) from error
 
-    def get(self, key: bytes) -> _T | None:
+    def get(self, key: bytes) -> T | None:
         found = self._select("SELECT value FROM items WHERE key = ?", key).fetchone()
         return self._decode(found[0]) if found else None
 
-    def values(self) -> Iterator[_T]:
+    def values(self) -> Iterator[T]:
         """Yield one value for each key, in the order of the keys."""
         for (value,) in self._select("SELECT value FROM items GROUP BY key ORDER BY key"):
             yield self._decode(value)
@@ -61,17 +59,17 @@ class Scratch(Generic[_T]):
             raise _no_space(error) from error
 
 
-class Spool(Generic[_T]):
+class Spool[T]:
     """A compressed list in a `Scratch`. Add all items before reading."""
 
-    def __init__(self, kind: type[_T]) -> None:
+    def __init__(self, kind: type[T]) -> None:
         self._decode = msgspec.msgpack.Decoder(GenericAlias(list, kind)).decode
         self._compressor = zstandard.ZstdCompressor(level=1)
         self._parts = Scratch(bytes)
         self._count = 0
-        self._pending: list[_T] = []
+        self._pending: list[T] = []
 
-    def add(self, items: Iterable[_T]) -> None:
+    def add(self, items: Iterable[T]) -> None:
         self._pending += items
         if len(self._pending) >= _SPOOLED_ITEMS:
             part = self._compressor.compress(msgspec.msgpack.encode(self._pending))
@@ -79,7 +77,7 @@ class Spool(Generic[_T]):
             self._count += 1
             self._pending = []
 
-    def items(self) -> Iterator[_T]:
+    def items(self) -> Iterator[T]:
         for part in self._parts.values():
             yield from self._decode(zstandard.decompress(part))
         yield from self._pending

@@ -99,7 +99,7 @@ class AuditLog:
 
     async def as_csv(
         self, kind: AuditKind, label_of: Callable[[str], str] = str
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """Yield the whole log as CSV, newest entry first. Raises Unavailable."""
         page = await self.page("", _EXPORTED_AT_ONCE, kind)
         yield write_rows([("time (UTC)", "user", "action", "target", "outcome", "details")])

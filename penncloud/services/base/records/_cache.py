@@ -12,7 +12,7 @@ from __future__ import annotations
 import math
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping
 from contextvars import ContextVar
-from typing import Final, Generic, TypeVar
+from typing import Final, TypeVar
 
 from msgspec import Struct
 
@@ -27,8 +27,7 @@ _STAMPS_S: Final = 2.0
 # A result that needs more rows is not kept. This has room for the longest list of chat channels.
 _MAX_ROWS: Final = 1024
 
-_K = TypeVar("_K", bound=Hashable)
-_V = TypeVar("_V")
+V = TypeVar("V")
 
 
 class Reading(Struct, eq=False):
@@ -46,8 +45,8 @@ class Reading(Struct, eq=False):
         self.until = min(self.until, until)
 
     async def note(
-        self, row: bytes, read: Awaitable[_V], cells_of: Callable[[_V], Iterable[Cell | None]]
-    ) -> _V:
+        self, row: bytes, read: Awaitable[V], cells_of: Callable[[V], Iterable[Cell | None]]
+    ) -> V:
         try:
             result = await read
         except BaseException:
@@ -68,14 +67,14 @@ def valid_until(unix_s: float) -> None:
         reading.until = min(reading.until, unix_s)
 
 
-class _Result(Struct, Generic[_V], eq=False):
-    value: _V
+class _Result[V](Struct, eq=False):
+    value: V
     stamps: list[int]
     size_bytes: int
     until: float
 
 
-class RowCache(Generic[_K, _V]):
+class RowCache[K: Hashable, V]:
     """Caches results of functions that read rows, up to `max_bytes`. It never returns a stale result.
 
     The size of a result is `size_of(result)`, the length of a string, or else estimated from the cells that
@@ -88,20 +87,18 @@ class RowCache(Generic[_K, _V]):
         table: Table,
         max_bytes: int,
         now: Callable[[], float],
-        size_of: Callable[[_V], int] | None = None,
+        size_of: Callable[[V], int] | None = None,
     ) -> None:
         self._table = table
         self._now = now
         self._size_of = size_of
-        self._known: Cache[_K, tuple[tuple[bytes, ...], _Result[_V] | None]] = Cache(
-            name, max_bytes
-        )
+        self._known: Cache[K, tuple[tuple[bytes, ...], _Result[V] | None]] = Cache(name, max_bytes)
 
     @property
     def size_bytes(self) -> int:
         return self._known.size_bytes
 
-    async def get(self, key: _K, compute: Callable[[], Awaitable[_V]]) -> _V:
+    async def get(self, key: K, compute: Callable[[], Awaitable[V]]) -> V:
         """Return `await compute()`, or its cached result if the rows that it read are unchanged.
 
         The result must follow from the key and from what `compute` reads through `Row` or another
@@ -115,7 +112,7 @@ class RowCache(Generic[_K, _V]):
             return kept.value
         return await self._compute(key, compute, dict(zip(rows, stamps, strict=True)))
 
-    async def get_many(self, computes: Mapping[_K, Callable[[], Awaitable[_V]]]) -> list[_V]:
+    async def get_many(self, computes: Mapping[K, Callable[[], Awaitable[V]]]) -> list[V]:
         """Like `get` for several independent results, which are validated in one round trip."""
         known = {key: self._known.peek(key) or ((), None) for key in computes}
         asked = tuple({row: None for rows, _ in known.values() for row in rows})
@@ -130,16 +127,16 @@ class RowCache(Generic[_K, _V]):
             values.update(zip(missing, computed, strict=True))
         return [values[key] for key in known]
 
-    async def _stamps(self, rows: tuple[bytes, ...], keys: Iterable[_K]) -> list[int]:
+    async def _stamps(self, rows: tuple[bytes, ...], keys: Iterable[K]) -> list[int]:
         try:
             return await self._table.row_stamps(rows, deadline_s=_STAMPS_S) if rows else []
-        except (Unavailable, StorageFailed):
+        except Unavailable, StorageFailed:
             # Compute again: the function may wait longer, or may not need the unavailable row.
             for key in keys:
                 self._known.discard(key)
             return [0] * len(rows)
 
-    def _reuse(self, kept: _Result[_V], rows: tuple[bytes, ...], stamps: list[int]) -> bool:
+    def _reuse(self, kept: _Result[V], rows: tuple[bytes, ...], stamps: list[int]) -> bool:
         """Return whether a cached result is still valid. If so, an outer computation inherits its rows."""
         if kept.stamps != stamps or kept.until <= self._now():
             return False
@@ -149,8 +146,8 @@ class RowCache(Generic[_K, _V]):
         return True
 
     async def _compute(
-        self, key: _K, compute: Callable[[], Awaitable[_V]], before: dict[bytes, int]
-    ) -> _V:
+        self, key: K, compute: Callable[[], Awaitable[V]], before: dict[bytes, int]
+    ) -> V:
         self._known.lookups.misses += 1
         outer, reading = current_reading(), Reading()
         _reading.set(reading)
@@ -176,7 +173,7 @@ class RowCache(Generic[_K, _V]):
         self._known.put(key, (rows, kept), size_bytes=size_bytes)
         return value
 
-    def _size(self, value: _V, reading: Reading) -> int:
+    def _size(self, value: V, reading: Reading) -> int:
         if self._size_of is not None:
             return self._size_of(value)
         return _text_bytes(value) if isinstance(value, str | bytes) else reading.size_bytes

@@ -6,7 +6,7 @@ import hashlib
 import re
 from collections.abc import Callable
 from functools import partial
-from typing import Final, Generic, Literal, TypeVar
+from typing import Final, Literal
 
 import msgspec
 from attrs import frozen
@@ -15,24 +15,21 @@ from penncloud.platform.i18n.encoding import decode_worded, encode_worded
 from penncloud.platform.stored import decode_json, decode_msgpack
 from penncloud.platform.text.msgspec_texts import plain_text
 
-_T = TypeVar("_T")
-_S = TypeVar("_S", bound=msgspec.Struct)
-
 
 @frozen
-class Codec(Generic[_T]):
+class Codec[T]:
     """Converts between values and their bytes. `label` names the type on the page of the data model.
 
     `decode_known` is a faster `decode` that raises msgspec.ValidationError for unknown fields.
     """
 
     label: str
-    encode: Callable[[_T], bytes]
-    decode: Callable[[bytes], _T]
-    decode_known: Callable[[bytes], _T] | None = None
+    encode: Callable[[T], bytes]
+    decode: Callable[[bytes], T]
+    decode_known: Callable[[bytes], T] | None = None
 
 
-def json_of(kind: type[_T], *, stored: Callable[[_T], _T] | None = None) -> Codec[_T]:
+def json_of[T](kind: type[T], *, stored: Callable[[T], T] | None = None) -> Codec[T]:
     """Return the codec for a type as JSON. `stored` clears the fields that are not to be written."""
     encode = msgspec.json.Encoder(enc_hook=plain_text).encode
     return Codec(
@@ -43,12 +40,12 @@ def json_of(kind: type[_T], *, stored: Callable[[_T], _T] | None = None) -> Code
     )
 
 
-def worded_json_of(kind: type[_S]) -> Codec[_S]:
+def worded_json_of[S: msgspec.Struct](kind: type[S]) -> Codec[S]:
     """Like `json_of`, for a struct whose messages are to stay translatable."""
     return Codec(f"`{_name(kind)}` as JSON", encode_worded, partial(decode_worded, kind=kind))
 
 
-def msgpack_of(kind: type[_T]) -> Codec[_T]:
+def msgpack_of[T](kind: type[T]) -> Codec[T]:
     encoder = msgspec.msgpack.Encoder(enc_hook=plain_text)
     decoder = msgspec.msgpack.Decoder(kind)
     return Codec(

@@ -9,7 +9,7 @@ import re
 from collections.abc import Callable, Sequence
 from functools import cached_property
 from operator import call
-from typing import Any, Final, Generic, Literal, TypeVar, overload
+from typing import Any, Final, Literal, TypeVar, overload
 
 from msgspec import Struct
 
@@ -30,24 +30,24 @@ from penncloud.store.table import (
 )
 from penncloud.store.wire.limits import MAX_COL_BYTES, MAX_COUNTER
 
-_K = TypeVar("_K")
-_V = TypeVar("_V")
-_A = TypeVar("_A")
-_B = TypeVar("_B")
-_C = TypeVar("_C")
-_D = TypeVar("_D")
+K = TypeVar("K")
+V = TypeVar("V")
+A = TypeVar("A")
+B = TypeVar("B")
+C = TypeVar("C")
+D = TypeVar("D")
 
 _NOT_DECODED: Final[Any] = object()
 
 
-class Column(Struct, Generic[_V], eq=False):
+class Column[V](Struct, eq=False):
     """One column with values of a type. Most methods return an operation for a mutation."""
 
     name: bytes
-    encode: Callable[[_V], bytes]
-    decode: Callable[[Cell], _V]
+    encode: Callable[[V], bytes]
+    decode: Callable[[Cell], V]
 
-    def put(self, value: _V) -> PutCell:
+    def put(self, value: V) -> PutCell:
         return PutCell(self.name, self.encode(value))
 
     def mark(self: Column[Literal[True]]) -> PutCell:
@@ -65,16 +65,16 @@ class Column(Struct, Generic[_V], eq=False):
     def if_version(self, version: int) -> IfVersion:
         return IfVersion(self.name, version)
 
-    def if_value(self, value: _V) -> IfValue:
+    def if_value(self, value: V) -> IfValue:
         """Return a condition that compares the cell's bytes. Other releases may encode JSON differently."""
         return IfValue(self.name, self.encode(value))
 
-    def as_read(self, value: _V, version: int) -> Slot[_V]:
+    def as_read(self, value: V, version: int) -> Slot[V]:
         """Wrap a known value and version as a read result (`Slot`) of this column, without reading it."""
         data = self.encode(value)
         return Slot(self, Cell(self.name, version, data, len(data)))
 
-    def found_by(self, conflict: Conflict) -> Slot[_V]:
+    def found_by(self, conflict: Conflict) -> Slot[V]:
         """Return the cell as it was when a condition on this column failed."""
         value = conflict.value
         cell = None if value is None else Cell(self.name, conflict.version, value, len(value))
@@ -124,7 +124,7 @@ class KeyFormat:
             case [first, second]:
                 return lambda key: form % (first(key[0]), second(key[1]))
             case many:
-                return lambda key: form % tuple(map(call, many, key))
+                return lambda key: form % tuple(map(call, many, key, strict=False))
 
     @cached_property
     def decode(self) -> Callable[[bytes], Any]:
@@ -149,45 +149,45 @@ class KeyFormat:
         return key[0] if len(key) == 1 else tuple(key)
 
 
-class Span(Struct, Generic[_K, _V], eq=False):
+class Span[K, V](Struct, eq=False):
     """A contiguous range of `Columns` in byte order. A bound can be a key of any length."""
 
     prefix: bytes
     format: KeyFormat
-    encode: Callable[[_V], bytes]
-    decode: Callable[[Cell], _V]
+    encode: Callable[[V], bytes]
+    decode: Callable[[Cell], V]
     start: bytes
     stop: bytes  # empty: the end of the row
 
-    def since(self, key: _K) -> Span[_K, _V]:
+    def since(self, key: K) -> Span[K, V]:
         return self._between(max(self.start, self._bound(key)), self.stop)
 
-    def after(self, key: _K | Record[_K, _V] | None) -> Span[_K, _V]:
+    def after(self, key: K | Record[K, V] | None) -> Span[K, V]:
         """Return the part of this column range that follows a key or a record; for None, all of it."""
         if key is None:
             return self
         return self._between(max(self.start, after(self._bound(key))), self.stop)
 
-    def before(self, key: _K | Record[_K, _V] | None) -> Span[_K, _V]:
+    def before(self, key: K | Record[K, V] | None) -> Span[K, V]:
         """Return the sub-range before a key or a record; for None, the whole span."""
         return self if key is None else self._until(self._bound(key))
 
-    def through(self, key: _K | Record[_K, _V]) -> Span[_K, _V]:
+    def through(self, key: K | Record[K, V]) -> Span[K, V]:
         return self._until(after(self._bound(key)))
 
-    def starting_with(self, text: str) -> Span[_K, _V]:
+    def starting_with(self, text: str) -> Span[K, V]:
         """Return the sub-range whose encoded keys begin with a prefix."""
         start = (self.prefix + text.encode())[:MAX_COL_BYTES]
         return self._between(max(self.start, start), self.stop)._until(prefix_stop(start))
 
-    def from_start_of(self, other: Span[Any, Any]) -> Span[_K, _V]:
+    def from_start_of(self, other: Span[Any, Any]) -> Span[K, V]:
         """Return the sub-range that begins where another span, such as `MARKS.under(day)`, begins."""
         return self._between(max(self.start, other.start), self.stop)
 
-    def to_start_of(self, other: Span[Any, Any]) -> Span[_K, _V]:
+    def to_start_of(self, other: Span[Any, Any]) -> Span[K, V]:
         return self._until(other.start)
 
-    def from_end_of(self, other: Span[Any, Any]) -> Span[_K, _V]:
+    def from_end_of(self, other: Span[Any, Any]) -> Span[K, V]:
         return self._between(max(self.start, other.stop), self.stop)
 
     def first(self, limit: int) -> Range:
@@ -199,19 +199,19 @@ class Span(Struct, Generic[_K, _V], eq=False):
         is_within = self.start <= name and (not self.stop or name < self.stop)
         return is_within and self.format.expression.fullmatch(name, len(self.prefix)) is not None
 
-    def key_of(self, name: bytes) -> _K:
-        key: _K = self.format.decode(name[len(self.prefix) :])
+    def key_of(self, name: bytes) -> K:
+        key: K = self.format.decode(name[len(self.prefix) :])
         return key
 
-    def _bound(self, key: _K | Record[_K, _V]) -> bytes:
+    def _bound(self, key: K | Record[K, V]) -> bytes:
         if isinstance(key, Record):
             return key.cell.col
         return (self.prefix + self.format.encode(key))[: MAX_COL_BYTES - 1]
 
-    def _until(self, stop: bytes) -> Span[_K, _V]:
+    def _until(self, stop: bytes) -> Span[K, V]:
         return self._between(self.start, min(self.stop or stop, stop or self.stop))
 
-    def _between(self, start: bytes, stop: bytes) -> Span[_K, _V]:
+    def _between(self, start: bytes, stop: bytes) -> Span[K, V]:
         return Span(
             prefix=self.prefix,
             format=self.format,
@@ -222,21 +222,19 @@ class Span(Struct, Generic[_K, _V], eq=False):
         )
 
 
-class Columns(Span[_K, _V]):
+class Columns(Span[K, V]):
     """All columns whose names differ only in a key. A key with several parts is a tuple."""
 
-    def __getitem__(self, key: _K) -> Column[_V]:
+    def __getitem__(self, key: K) -> Column[V]:
         return Column(self.prefix + self.format.encode(key), self.encode, self.decode)
 
     @overload
-    def under(self: Columns[tuple[_A, _B], _V], first: _A) -> Columns[_B, _V]: ...
+    def under(self: Columns[tuple[A, B], V], first: A) -> Columns[B, V]: ...
     @overload
-    def under(self: Columns[tuple[_A, _B, _C], _V], first: _A) -> Columns[tuple[_B, _C], _V]: ...
+    def under(self: Columns[tuple[A, B, C], V], first: A) -> Columns[tuple[B, C], V]: ...
     @overload
-    def under(
-        self: Columns[tuple[_A, _B, _C, _D], _V], first: _A
-    ) -> Columns[tuple[_B, _C, _D], _V]: ...
-    def under(self, first: Any) -> Columns[Any, _V]:
+    def under(self: Columns[tuple[A, B, C, D], V], first: A) -> Columns[tuple[B, C, D], V]: ...
+    def under(self, first: Any) -> Columns[Any, V]:
         """Return the columns whose first key part has this value, keyed by the remaining parts."""
         codec, literal = self.format.parts[0]
         prefix = self.prefix + codec.encode(first) + literal
@@ -250,7 +248,7 @@ class Columns(Span[_K, _V]):
             stop=stop,
         )
 
-    def append(self, value: _V, counter: Column[int] | None = None) -> AppendCell:
+    def append(self, value: V, counter: Column[int] | None = None) -> AppendCell:
         """Return an operation that appends a value under a new, increasing key that the server assigns.
 
         The key is the mutation's version or the value of `counter`, encoded as `HEX`.
@@ -261,21 +259,21 @@ class Columns(Span[_K, _V]):
         return isinstance(operation, AppendCell) and operation.prefix.startswith(self.prefix)
 
 
-class Slot(Struct, Generic[_V], eq=False):
+class Slot[V](Struct, eq=False):
     """The result of reading one column. It is truthy if the cell exists; the value is decoded lazily."""
 
-    column: Column[_V]
+    column: Column[V]
     cell: Cell | None
-    _value: _V = _NOT_DECODED
+    _value: V = _NOT_DECODED
 
     def __bool__(self) -> bool:
         return self.cell is not None
 
     @property
-    def value(self) -> _V | None:
+    def value(self) -> V | None:
         return self.value_or(None)
 
-    def value_or(self, default: _D) -> _V | _D:
+    def value_or(self, default: D) -> V | D:
         if self.cell is None:
             return default
         if self._value is _NOT_DECODED:
@@ -294,25 +292,25 @@ class Slot(Struct, Generic[_V], eq=False):
     def if_unchanged(self) -> IfVersion:
         return IfVersion(self.column.name, self.version)
 
-    def replace(self, value: _V | None) -> list[SubOperation]:
+    def replace(self, value: V | None) -> list[SubOperation]:
         """Return the operations that write a value, or delete it for None, if the cell is unchanged."""
         change = self.column.delete() if value is None else self.column.put(value)
         return [self.if_unchanged(), change]
 
 
-class Record(Struct, Generic[_K, _V], eq=False):
+class Record[K, V](Struct, eq=False):
     """A cell that was found in a span. Key and value are decoded when they are used."""
 
-    _span: Span[_K, _V]
+    _span: Span[K, V]
     cell: Cell
-    _value: _V = _NOT_DECODED
+    _value: V = _NOT_DECODED
 
     @property
-    def key(self) -> _K:
+    def key(self) -> K:
         return self._span.key_of(self.cell.col)
 
     @property
-    def value(self) -> _V:
+    def value(self) -> V:
         if self._value is _NOT_DECODED:
             self._value = self._span.decode(self.cell)
         return self._value
@@ -326,7 +324,7 @@ class Record(Struct, Generic[_K, _V], eq=False):
         return self.cell.size
 
     @property
-    def column(self) -> Column[_V]:
+    def column(self) -> Column[V]:
         return Column(self.cell.col, self._span.encode, self._span.decode)
 
     def if_unchanged(self) -> IfVersion:
@@ -335,6 +333,6 @@ class Record(Struct, Generic[_K, _V], eq=False):
     def delete(self) -> DeleteCell:
         return DeleteCell(self.cell.col)
 
-    def replace(self, value: _V | None) -> list[SubOperation]:
+    def replace(self, value: V | None) -> list[SubOperation]:
         """Return the operations that rewrite or delete this cell if it is unchanged, like `Slot.replace`."""
         return Slot(self.column, self.cell).replace(value)

@@ -15,11 +15,11 @@ from penncloud.services.base.records._columns import Column, Columns, KeyFormat
 from penncloud.services.base.records._rows import Row
 from penncloud.store.table import Cell, Table, prefix_stop
 
-_V = TypeVar("_V")
-_A = TypeVar("_A")
-_B = TypeVar("_B")
-_C = TypeVar("_C")
-_D = TypeVar("_D")
+V = TypeVar("V")
+A = TypeVar("A")
+B = TypeVar("B")
+C = TypeVar("C")
+D = TypeVar("D")
 
 _PART: Final = re.compile("[A-Z]+")
 _PLACEHOLDER: Final = re.compile(r"\{\w+\}")
@@ -48,7 +48,7 @@ class Layout:
         self._includes = includes
         self._declared: dict[str, Declaration] = {}
 
-    def column(self, name: str, codec: Codec[_V], meaning: str) -> Column[_V]:
+    def column(self, name: str, codec: Codec[V], meaning: str) -> Column[V]:
         """Declare a column with a fixed name."""
         self._declare(Declaration(name, codec, meaning, {}, name.encode().__eq__))
         return Column(name.encode(), codec.encode, _value_decoder(codec))
@@ -57,62 +57,62 @@ class Layout:
     def columns(
         self,
         pattern: str,
-        codec: Codec[_V],
+        codec: Codec[V],
         meaning: str,
         *,
-        complete: Callable[[_V, str, int], _V] | None = None,
-    ) -> Columns[str, _V]: ...
+        complete: Callable[[V, str, int], V] | None = None,
+    ) -> Columns[str, V]: ...
     @overload
     def columns(
         self,
         pattern: str,
-        codec: Codec[_V],
+        codec: Codec[V],
         meaning: str,
         *,
-        key: Codec[_A],
-        complete: Callable[[_V, _A, int], _V] | None = None,
-    ) -> Columns[_A, _V]: ...
+        key: Codec[A],
+        complete: Callable[[V, A, int], V] | None = None,
+    ) -> Columns[A, V]: ...
     @overload
     def columns(
         self,
         pattern: str,
-        codec: Codec[_V],
+        codec: Codec[V],
         meaning: str,
         *,
-        key: tuple[Codec[_A], Codec[_B]],
-        complete: Callable[[_V, tuple[_A, _B], int], _V] | None = None,
+        key: tuple[Codec[A], Codec[B]],
+        complete: Callable[[V, tuple[A, B], int], V] | None = None,
         longest: str = "",
-    ) -> Columns[tuple[_A, _B], _V]: ...
+    ) -> Columns[tuple[A, B], V]: ...
     @overload
     def columns(
         self,
         pattern: str,
-        codec: Codec[_V],
+        codec: Codec[V],
         meaning: str,
         *,
-        key: tuple[Codec[_A], Codec[_B], Codec[_C]],
-        complete: Callable[[_V, tuple[_A, _B, _C], int], _V] | None = None,
+        key: tuple[Codec[A], Codec[B], Codec[C]],
+        complete: Callable[[V, tuple[A, B, C], int], V] | None = None,
         longest: str = "",
-    ) -> Columns[tuple[_A, _B, _C], _V]: ...
+    ) -> Columns[tuple[A, B, C], V]: ...
     @overload
     def columns(
         self,
         pattern: str,
-        codec: Codec[_V],
+        codec: Codec[V],
         meaning: str,
         *,
-        key: tuple[Codec[_A], Codec[_B], Codec[_C], Codec[_D]],
-    ) -> Columns[tuple[_A, _B, _C, _D], _V]: ...
+        key: tuple[Codec[A], Codec[B], Codec[C], Codec[D]],
+    ) -> Columns[tuple[A, B, C, D], V]: ...
     def columns(
         self,
         pattern: str,
-        codec: Codec[_V],
+        codec: Codec[V],
         meaning: str,
         *,
         key: Codec[Any] | tuple[Codec[Any], ...] = TEXT,
-        complete: Callable[[_V, Any, int], _V] | None = None,
+        complete: Callable[[V, Any, int], V] | None = None,
         longest: str = "",
-    ) -> Columns[Any, _V]:
+    ) -> Columns[Any, V]:
         """Declare the columns of a pattern such as `memo/BOOK/ID`, whose capitals are the parts of a key.
 
         key: the type of each part. Only the last one, or the one named by `longest`, can contain separators.
@@ -126,7 +126,7 @@ class Layout:
         decode = _value_decoder(codec)
         if complete is not None:
             decode = _completing_decoder(codec, form, len(prefix), complete)
-        columns: Columns[Any, _V] = Columns(
+        columns: Columns[Any, V] = Columns(
             prefix=prefix,
             format=form,
             encode=codec.encode,
@@ -204,10 +204,10 @@ class RowKind(Layout):
         return re.compile("(.+)".join(map(re.escape, literals)).encode(), re.DOTALL)
 
 
-def _value_decoder(codec: Codec[_V]) -> Callable[[Cell], _V]:
+def _value_decoder[V](codec: Codec[V]) -> Callable[[Cell], V]:
     decode_known = codec.decode_known or codec.decode
 
-    def decode(cell: Cell) -> _V:
+    def decode(cell: Cell) -> V:
         try:
             return decode_known(cell.value)
         except DecodeError:
@@ -216,13 +216,13 @@ def _value_decoder(codec: Codec[_V]) -> Callable[[Cell], _V]:
     return decode
 
 
-def _completing_decoder(
-    codec: Codec[_V], form: KeyFormat, start: int, complete: Callable[[_V, Any, int], _V]
-) -> Callable[[Cell], _V]:
+def _completing_decoder[V](
+    codec: Codec[V], form: KeyFormat, start: int, complete: Callable[[V, Any, int], V]
+) -> Callable[[Cell], V]:
     decode_known = codec.decode_known or codec.decode
     key_of = form.decode
 
-    def decode(cell: Cell) -> _V:
+    def decode(cell: Cell) -> V:
         try:  # Lists call this for each item, so it repeats `_value_decoder`.
             value = decode_known(cell.value)
         except DecodeError:

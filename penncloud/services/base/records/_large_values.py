@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Sequence
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from attrs import evolve
 
@@ -20,8 +20,6 @@ from penncloud.services.base.records._rows import ReadOnlyRow
 from penncloud.store.table import Cell
 from penncloud.store.wire.limits import MAX_VALUE_BYTES
 
-_V = TypeVar("_V")
-
 # Values up to this size are always read whole.
 _HEAD_BYTES: Final = 1024
 _DIGEST_START: Final = b'{"digest":"'
@@ -31,10 +29,10 @@ _DIGEST_BYTES: Final = len(b'"digest":"",') + _DIGEST_CHARS
 _MEMORY_FACTOR: Final = 12
 
 
-def with_digest(codec: Codec[_V]) -> Codec[_V]:
+def with_digest[V](codec: Codec[V]) -> Codec[V]:
     """Return a codec that adds a digest to large values. Their struct needs an omitted field `digest`."""
 
-    def encode(value: _V) -> bytes:
+    def encode(value: V) -> bytes:
         data = codec.encode(value)
         if not _needs_digest(len(data)):
             return data
@@ -44,7 +42,7 @@ def with_digest(codec: Codec[_V]) -> Codec[_V]:
     return evolve(codec, encode=encode)
 
 
-def lacks_digest(slot: Slot[_V]) -> bool:
+def lacks_digest[V](slot: Slot[V]) -> bool:
     """Return whether a cell is large and has no digest. Writing its value again adds one."""
     cell = slot.cell
     return bool(cell and _needs_digest(cell.size) and not cell.value.startswith(_DIGEST_START))
@@ -54,35 +52,35 @@ def _needs_digest(size: int) -> bool:
     return _HEAD_BYTES < size <= MAX_VALUE_BYTES - _DIGEST_BYTES
 
 
-class LargeValues(Generic[_V]):
+class LargeValues[V]:
     """Reads columns whose codec is `with_digest`, and keeps their large values. These must be immutable.
 
     `prepare` converts a value before it is kept. The slots that are returned can have a truncated cell.
     """
 
-    def __init__(self, name: str, max_bytes: int, prepare: Callable[[_V], _V]) -> None:
-        self._kept: Cache[bytes, tuple[Cell, _V]] = Cache(name, max_bytes)
+    def __init__(self, name: str, max_bytes: int, prepare: Callable[[V], V]) -> None:
+        self._kept: Cache[bytes, tuple[Cell, V]] = Cache(name, max_bytes)
         self._prepare = prepare
 
-    async def read(self, row: ReadOnlyRow, column: Column[_V]) -> Slot[_V]:
+    async def read(self, row: ReadOnlyRow, column: Column[V]) -> Slot[V]:
         if self._kept.peek(column.name) is None:
             return self._keep(await row.read(column))
         return (await self.read_many(row, [column]))[0]
 
-    async def read_many(self, row: ReadOnlyRow, columns: list[Column[_V]]) -> list[Slot[_V]]:
+    async def read_many(self, row: ReadOnlyRow, columns: list[Column[V]]) -> list[Slot[V]]:
         has_kept = any(self._kept.peek(each.name) for each in columns)
         slots = await row.read_many(columns, max_value=_HEAD_BYTES if has_kept else None)
         return await self._complete(row, slots)
 
-    async def values(self, row: ReadOnlyRow, span: Span[str, _V]) -> list[_V]:
+    async def values(self, row: ReadOnlyRow, span: Span[str, V]) -> list[V]:
         """Return all values of a span whose length is bounded."""
-        found: list[_V] = []
+        found: list[V] = []
         async for page in row.pages(span, max_value=_HEAD_BYTES if self._kept else None):
             slots = await self._complete(row, [Slot(each.column, each.cell) for each in page])
             found += [each.value for each in slots if each.value is not None]
         return found
 
-    async def _complete(self, row: ReadOnlyRow, slots: Sequence[Slot[_V]]) -> list[Slot[_V]]:
+    async def _complete(self, row: ReadOnlyRow, slots: Sequence[Slot[V]]) -> list[Slot[V]]:
         """Give truncated slots their kept values, or else read them whole."""
         found = {each.column.name: self._recognize(each) for each in slots}
         unknown = [each.column for each in slots if found[each.column.name] is None]
@@ -90,7 +88,7 @@ class LargeValues(Generic[_V]):
         known = {name: each for name, each in found.items() if each is not None} | whole
         return [known[each.column.name] for each in slots]
 
-    def _recognize(self, slot: Slot[_V]) -> Slot[_V] | None:
+    def _recognize(self, slot: Slot[V]) -> Slot[V] | None:
         """Return the slot with its value, or None if its cell is truncated and not the kept one."""
         cell = slot.cell
         if cell is None or len(cell.value) == cell.size:
@@ -101,7 +99,7 @@ class LargeValues(Generic[_V]):
         self._kept.lookups.hits += 1
         return Slot(slot.column, cell, value)
 
-    def _keep(self, slot: Slot[_V]) -> Slot[_V]:
+    def _keep(self, slot: Slot[V]) -> Slot[V]:
         """Keep the value of a cell that was read whole, if it has a digest."""
         cell = slot.cell
         if cell is None or cell.size <= _HEAD_BYTES or not cell.value.startswith(_DIGEST_START):

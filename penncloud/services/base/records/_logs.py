@@ -8,7 +8,7 @@ it when to do so. Old entries are deleted; a follower who has not seen them has 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from attrs import frozen
 
@@ -16,8 +16,6 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.records._columns import Column, Columns, Record
 from penncloud.services.base.records._rows import Loaded, ReadOnlyRow, Records
 from penncloud.store.table import PAGE_CELLS, Range, SubOperation
-
-_V = TypeVar("_V")
 
 
 class LogExpired(PennCloudError):
@@ -29,14 +27,14 @@ class LogExpired(PennCloudError):
 
 
 @frozen
-class ChangeLog(Generic[_V]):
+class ChangeLog[V]:
     """A row's log of changes.
 
     `floor` stores the number of the last deleted entry, unless the feature knows that number otherwise.
     If the log `is_consecutive`, a counter numbers its entries, and a gap shows that some are deleted.
     """
 
-    entries: Columns[int, _V]
+    entries: Columns[int, V]
     floor: Column[int] | None = None
     is_consecutive: bool = False
 
@@ -50,7 +48,7 @@ class ChangeLog(Generic[_V]):
             return last.key
         return 0 if self.floor is None else await row.get(self.floor, 0)
 
-    async def read(self, row: ReadOnlyRow, position: int, limit: int) -> Records[int, _V]:
+    async def read(self, row: ReadOnlyRow, position: int, limit: int) -> Records[int, V]:
         """Return a page of the entries after a position, with one request. Raises LogExpired."""
         return (await self.read_with(row, position, limit))[0]
 
@@ -61,7 +59,7 @@ class ChangeLog(Generic[_V]):
         limit: int,
         columns: Sequence[Column[Any]] = (),
         ranges: Sequence[Range] = (),
-    ) -> tuple[Records[int, _V], Loaded]:
+    ) -> tuple[Records[int, V], Loaded]:
         """Read a page of log entries after a position, and other cells of the row, in one request.
 
         This combines `read` and `Row.load`.
@@ -78,7 +76,7 @@ class ChangeLog(Generic[_V]):
 
     async def follow(
         self, row: ReadOnlyRow, position: int, page_size: int = PAGE_CELLS
-    ) -> AsyncIterator[Record[int, _V]]:
+    ) -> AsyncIterator[Record[int, V]]:
         """Yield all entries after a position. Raises LogExpired, also after some entries."""
         while True:
             page = await self.read(row, position, page_size)
@@ -88,7 +86,7 @@ class ChangeLog(Generic[_V]):
                 return
             position = page[-1].key
 
-    def forget(self, oldest: Sequence[Record[int, _V]]) -> list[SubOperation]:
+    def forget(self, oldest: Sequence[Record[int, V]]) -> list[SubOperation]:
         """Return the operations that delete the oldest entries and record the new `floor`."""
         moved = [self.floor.put(oldest[-1].key)] if self.floor and oldest else []
         return [*(each.delete() for each in oldest), *moved]

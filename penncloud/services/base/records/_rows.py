@@ -159,7 +159,7 @@ class ReadOnlyRow:
         self, columns: Sequence[Column[Any]], *, max_value: int | None = None
     ) -> Sequence[Slot[Any]]:
         """Read a tuple of different columns, or a list of columns of one type."""
-        return tuple(map(Slot, columns, await self._cells(columns, max_value)))
+        return tuple(map(Slot, columns, await self._cells(columns, max_value), strict=False))
 
     async def load(
         self,

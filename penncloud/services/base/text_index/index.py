@@ -209,7 +209,7 @@ class TextIndex:
 
     async def find(
         self, state: State, ranges: Collection[TermRange], before: Document | None = None
-    ) -> AsyncGenerator[Document, None]:
+    ) -> AsyncGenerator[Document]:
         """Yield the documents that have a term of each range, newest first, and each once.
 
         Older segments are read only when their turn comes. Raises Conflict if one was merged meanwhile:

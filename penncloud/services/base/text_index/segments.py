@@ -228,7 +228,9 @@ def encode_terms(segment_id: str, postings: Postings, block_bytes: int = 0) -> l
     @lru_cache(_REMEMBERED_LISTS)
     def encode(documents: bytes) -> tuple[msgspec.Raw, int]:
         numbers = sorted(array("I", documents))
-        return msgspec.Raw(_encode([numbers[0], *map(sub, numbers[1:], numbers)])), len(numbers)
+        return msgspec.Raw(
+            _encode([numbers[0], *map(sub, numbers[1:], numbers, strict=False)])
+        ), len(numbers)
 
     max_size = block_bytes or _BLOCK_BYTES
     # In parts, because other threads wait for `sorted`.

@@ -390,7 +390,7 @@ def describe(component: Component) -> str:
 
 async def join_objects(
     objects: AsyncIterable[CalendarObject], title: str, description: str = "", color: str = ""
-) -> AsyncGenerator[bytes, None]:
+) -> AsyncGenerator[bytes]:
     """Yield one file with all objects. Each time zone precedes its first use."""
     header = new_calendar()
     for name, text in (

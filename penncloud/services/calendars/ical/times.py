@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import re
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
-from typing import Final, TypeAlias, TypeVar
+from typing import Final, TypeAlias
 
 from penncloud.platform.i18n import tr
 from penncloud.services.calendars.ical.components import BadCalendarData, Component, Property
 
 # A whole day, a `datetime` in a zone, or a floating one, which is the same on the clock in every zone.
 Time: TypeAlias = date
-_T = TypeVar("_T")
 
 DAY_S: Final = 86_400
 # Times are kept within these, which leaves room to convert them to any zone.
@@ -111,7 +110,7 @@ def stamp_property(name: str, unix_s: float) -> Property:
     return Property(name, _digits(clock_in_utc(unix_s)) + "Z")
 
 
-def read_stamp(component: Component, name: str, default: _T) -> float | _T:
+def read_stamp[T](component: Component, name: str, default: T) -> float | T:
     """Return a property such as DTSTAMP in Unix seconds, or `default` if it is missing or invalid."""
     try:
         return instant(parse_time(component.text(name)))

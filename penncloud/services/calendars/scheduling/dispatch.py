@@ -222,7 +222,7 @@ class Dispatch:
                 effect = await self._reception.receive(
                     user, message, Origin("local", former=pending.former)
                 )
-            except (BadObject, QuotaExceeded, NoSuchCollection):
+            except BadObject, QuotaExceeded, NoSuchCollection:
                 problems[address] = tr("the calendar has no space for it")
             else:
                 if effect.is_foreign:

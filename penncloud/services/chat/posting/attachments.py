@@ -211,7 +211,7 @@ class Attachments:
         """Return the counted size of a user's files, which `Quotas.usage` leaves out."""
         return await UPLOAD_ROWS.open(self._table, user).get(_USED, 0)
 
-    def read(self, file: StoredFile) -> AsyncGenerator[bytes, None]:
+    def read(self, file: StoredFile) -> AsyncGenerator[bytes]:
         return self.blobs.read(file.blob)
 
     @retry_on_conflict

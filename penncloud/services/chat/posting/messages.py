@@ -196,7 +196,7 @@ class Messages:
                 operations += [MESSAGES.append(copy), COUNT.add(1)]
             mark = mark_of_post(access.channel, message, thread)
             version = await self._commit(access, operations, mark)
-        except (BadMessage, Conflict):
+        except BadMessage, Conflict:
             if earlier := await self._sent_before(access, sent):
                 return earlier
             raise

@@ -225,9 +225,7 @@ class PhotoSizes:
         first = await self._render(renderer, photos[:half], max_bytes)
         return first + await self._render(renderer, photos[half:], max_bytes)
 
-    async def _request(
-        self, photos: Sequence[Entry], max_bytes: int
-    ) -> AsyncGenerator[bytes, None]:
+    async def _request(self, photos: Sequence[Entry], max_bytes: int) -> AsyncGenerator[bytes]:
         """Yield the input for the process that measures photos: their lengths, then their first bytes."""
         lengths = [min(each.size, max_bytes) for each in photos]
         yield msgspec.json.encode(lengths) + b"\n"

@@ -138,7 +138,7 @@ class StoredText:
         for index in range(1, len(new)):
             if chosen[index - 1] == "\r" and not new[index] and chosen[index] == "\n":
                 chosen[index] = "\r\n"  # CR followed by LF would be read as one line end.
-        return "".join(map(str.__add__, new, chosen)) + last
+        return "".join(map(str.__add__, new, chosen, strict=False)) + last
 
 
 def _equal_lines(old: list[str], new: list[str]) -> int:

@@ -182,7 +182,7 @@ class Room(BaseRoom):
                 await self._serve(*self._loaded)
         except NotEditable as error:
             self._end_all(tr("the file has been replaced: {reason}", reason=error))
-        except (Conflict, TextSpoiled):
+        except Conflict, TextSpoiled:
             self._loaded = None
             for each in self.participants:
                 each.hello = each.hello or self._sent

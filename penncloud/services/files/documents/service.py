@@ -226,5 +226,5 @@ class Documents:
         """Save a document. Return False if it must wait for space, or for its file to leave the trash."""
         try:
             return not (await self.save(document_id)).head.lacks_space
-        except (NotEditable, QuotaExceeded, NoSuchEntry):
+        except NotEditable, QuotaExceeded, NoSuchEntry:
             return False

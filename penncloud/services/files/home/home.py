@@ -168,7 +168,7 @@ class Home:
 
     def read(
         self, entry: Entry, offset: int = 0, length: int | None = None
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """Yield the content of a file, see `Blobs.read`."""
         return self.own.read(entry, offset, length)
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Set
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -25,8 +25,6 @@ from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.writing.uploads import UPLOADED
 
 _NO_NAME: Final = "…"
-
-_V = TypeVar("_V")
 
 
 async def remove_traces(tree: Tree[Manage]) -> None:
@@ -61,11 +59,11 @@ async def _end_shares(row: Row, shares: Shares[Manage]) -> None:
 
 
 @retry_on_conflict
-async def _rewrite(
+async def _rewrite[V](
     row: Row,
-    span: Span[Any, _V],
-    ids_in: Callable[[_V], Iterable[str]],
-    without: Callable[[_V, Set[str]], _V | None],
+    span: Span[Any, V],
+    ids_in: Callable[[V], Iterable[str]],
+    without: Callable[[V, Set[str]], V | None],
 ) -> None:
     """Remove references to permanently deleted files and folders from the values in a range of cells.
 

@@ -9,7 +9,7 @@ import hashlib
 import re
 import unicodedata
 from collections.abc import Awaitable
-from typing import Final, Literal, NamedTuple, TypeVar
+from typing import Final, Literal, NamedTuple
 
 import msgspec
 from attrs import frozen
@@ -43,7 +43,6 @@ _DIRECTION_OVERRIDES: Final = re.compile("[\u202a-\u202e\u2066-\u2069]")
 Use = Literal["add", "change", "delete", "download"]
 EDITS: Final[tuple[Use, ...]] = ("add", "change", "delete")
 Kind = Literal["folder", "file"]
-_T = TypeVar("_T")
 _DENIALS: Final = {
     "add": tr("this is shared with you without permission to add files"),
     "change": tr("this is shared with you without permission to change files"),
@@ -360,7 +359,7 @@ class AlreadyStored(FilesError):
         self.entry = entry
 
 
-async def if_exists(lookup: Awaitable[_T]) -> _T | None:
+async def if_exists[T](lookup: Awaitable[T]) -> T | None:
     """Return the result of a lookup, or None if it raises NoSuchEntry."""
     try:
         return await lookup

@@ -86,7 +86,10 @@ def add_to_sizes(*changes: tuple[Folder, int], now: float | None = None) -> list
     added: dict[Column[int], int] = {}
     timed: list[SizeColumns] = []
     for folder, size_bytes in changes:
-        levels = [ROOT_COLUMNS, *map(size_columns, (ROOT, *folder.ids)[:-1], folder.names)]
+        levels = [
+            ROOT_COLUMNS,
+            *map(size_columns, (ROOT, *folder.ids)[:-1], folder.names, strict=False),
+        ]
         for counter, _ in levels:
             added[counter] = added.get(counter, 0) + size_bytes
         timed += levels[:TIMED_LEVELS] + levels[TIMED_LEVELS:][-TIMED_LEVELS:]

@@ -22,8 +22,7 @@ from penncloud.services.files.tree.changes import (
 )
 from penncloud.services.files.tree.tree import Tree
 
-_K = TypeVar("_K")
-_V = TypeVar("_V")
+V = TypeVar("V")
 
 
 class Positions(NamedTuple):
@@ -60,7 +59,7 @@ async def changed_files(
     """Return the ids of up to `limit` files in the next log records, and the log positions after them."""
     ids: dict[str, None] = {}
 
-    async def read(log: ChangeLog[_V], position: int, ids_in: Callable[[_V], list[str]]) -> int:
+    async def read(log: ChangeLog[V], position: int, ids_in: Callable[[V], list[str]]) -> int:
         for each in await log.read(tree.row, position, limit):
             files = ids_in(each.value)
             if len(ids) + len(files) > limit:
@@ -96,9 +95,9 @@ async def changed_names(tree: Tree[Read], version: int) -> dict[str, set[str]] |
     return names
 
 
-async def continue_scan(
-    row: ReadOnlyRow, span: Span[_K, Any], last: str, limit: int
-) -> tuple[list[_K], str | None]:
+async def continue_scan[K](
+    row: ReadOnlyRow, span: Span[K, Any], last: str, limit: int
+) -> tuple[list[K], str | None]:
     """Resume a scan of columns after `last`. Return the next keys and the new `last` (None at the end)."""
     found = await row.take(span.after(_key(span, last)), limit)
     return found.keys(), found[-1].column.name.decode() if len(found) == limit else None
@@ -112,5 +111,5 @@ def _changed_ids(changes: list[Change]) -> list[str]:
     return [each.entry_id for each in changes if each.kind == "file"]
 
 
-def _key(span: Span[_K, Any], stored: str) -> _K | None:
+def _key[K](span: Span[K, Any], stored: str) -> K | None:
     return span.key_of(stored.encode()) if stored else None

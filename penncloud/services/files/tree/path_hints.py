@@ -11,7 +11,7 @@ from three folders deep takes 6 round trips to the store instead of 2.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -25,8 +25,6 @@ MAX_HINTS: Final = 10_000
 MAX_GUESSED_BYTES: Final = 64 * 1024
 # Later files of a listing get no hints. Few of them are downloaded, and a hint saves only one read.
 _HINTED_MEMBERS: Final = 20
-
-_T = TypeVar("_T")
 
 
 class Hint(msgspec.Struct, frozen=True, gc=False):
@@ -133,7 +131,7 @@ class PathHints:
             self.remember(owner, entry)
 
 
-def _set(cache: Cache[int, _T], key: int, value: _T | None) -> None:
+def _set[T](cache: Cache[int, T], key: int, value: T | None) -> None:
     if value is None:
         cache.discard(key)
     elif cache.get(key) != value:

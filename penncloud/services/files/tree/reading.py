@@ -20,7 +20,7 @@ class Reader(Protocol):
 
     def read(
         self, entry: Entry, offset: int = 0, length: int | None = None
-    ) -> AsyncGenerator[bytes, None]: ...
+    ) -> AsyncGenerator[bytes]: ...
 
     async def charset(self, text: Entry) -> str: ...
 
@@ -32,7 +32,7 @@ class Contents:
 
     def read(
         self, entry: Entry, offset: int = 0, length: int | None = None
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """Yield the content of a file, see `Blobs.read`."""
         return self._blobs.read(entry.blob, offset, length)
 

@@ -424,7 +424,7 @@ class Tree(Generic[Checked]):
 
     def read(
         self, entry: Entry, offset: int = 0, length: int | None = None
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """Yield the content of a file, see `Blobs.read`."""
         return self.blobs.read(entry.blob, offset, length)
 

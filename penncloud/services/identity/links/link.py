@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hmac
 from datetime import UTC, date, timedelta, tzinfo
-from typing import Annotated, Final, Generic, Literal, Self, TypeVar
+from typing import Annotated, Final, Literal, Self, TypeVar
 
 from attrs import frozen
 from msgspec.structs import replace
@@ -82,7 +82,7 @@ AnyLink = TypeVar("AnyLink", bound=PublicLink)
 
 
 @frozen
-class Linked(Generic[AnyLink]):
+class Linked[AnyLink: PublicLink]:
     """An item with its public link.
 
     title: the item's name or path, or None if it is deleted and has none.

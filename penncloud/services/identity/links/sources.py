@@ -197,7 +197,7 @@ class PublicLinks(GivenSource, Generic[AnyLink]):
                 **self.details(link),
             )
 
-        return list(map(describe, items, states, times))
+        return list(map(describe, items, states, times, strict=False))
 
     async def _created(self, item: Linked[AnyLink]) -> float:
         return item.link.created or float(await self._index.get(self.kind.entry_of(item), 0))

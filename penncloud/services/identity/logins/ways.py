@@ -15,7 +15,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from functools import partial
-from typing import Any, ClassVar, Generic, TypeVar
+from typing import Any, ClassVar
 
 from attrs import field, frozen
 
@@ -52,21 +52,13 @@ class Proof:
     has_second_factor: bool = field(default=False, kw_only=True)
 
 
-_P = TypeVar("_P", bound=Proof)
-
-
-class Credentials(Generic[_P]):
+class Credentials[P: Proof]:
     """The base class of the data with which a client logs in. The subclass selects the login method."""
 
     @property
     def user(self) -> str | None:
         """The username that a failure is counted and logged for. None if only the check can find it."""
         return None
-
-
-_C = TypeVar("_C", bound=Credentials[Any])
-_D = TypeVar("_D")
-_T = TypeVar("_T")
 
 
 @frozen
@@ -136,7 +128,7 @@ class LoginMethod:
                 yield StoredSecret(id_, user)
 
 
-class Checker(LoginMethod, ABC, Generic[_C]):
+class Checker[C: Credentials[Any]](LoginMethod, ABC):
     """A login method that checks its own class of credentials."""
 
     credentials: ClassVar[type[Credentials[Any]]]
@@ -148,7 +140,7 @@ class Checker(LoginMethod, ABC, Generic[_C]):
     )
 
     @abstractmethod
-    async def check(self, credentials: _C, client: Client) -> Proof | None:
+    async def check(self, credentials: C, client: Client) -> Proof | None:
         """Check credentials and return a `Proof`. If they are wrong, return None or raise LoginRefused."""
 
 
@@ -183,20 +175,20 @@ class PasswordKeeper(LoginMethod, ABC):
 
 
 @frozen
-class Added(Generic[_T]):
+class Added[T]:
     """Newly issued credentials: their id, the result for the caller, and the user notification's title."""
 
     id: str
-    result: _T
+    result: T
     title: str
 
 
-class Issuer(LoginMethod, ABC, Generic[_D, _T]):
+class Issuer[D, T](LoginMethod, ABC):
     """A login method whose credentials users create themselves, such as app passwords or passkeys.
 
     They do so through `CredentialIssuer.add`.
     """
 
     @abstractmethod
-    async def issue(self, user: str, details: _D, requester: Requester) -> Added[_T]:
+    async def issue(self, user: str, details: D, requester: Requester) -> Added[T]:
         """Store new credentials."""

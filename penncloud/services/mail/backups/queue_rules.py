@@ -6,7 +6,7 @@ Any other is held until an administrator releases or deletes it.
 
 from __future__ import annotations
 
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -23,8 +23,6 @@ from penncloud.services.mail.queue.items import (
     item_id_at,
     queue_position,
 )
-
-_V = TypeVar("_V")
 
 
 async def _is_finished(comparison: Comparison, shard: str, item_id: str) -> bool:
@@ -57,7 +55,7 @@ async def _item(cell: Difference[Item]) -> Item | None:
     return replace(saved, is_held=True, is_restored=True, lease=None)
 
 
-async def _index_cell(cell: Difference[_V], item_id: str, *, lists_held: bool) -> _V | None:
+async def _index_cell[V](cell: Difference[V], item_id: str, *, lists_held: bool) -> V | None:
     """Return the cell of an index that matches what `_item` returns."""
     comparison, shard = cell.comparison, cell.owner
     saved = await QUEUE_ROWS.open(comparison.saved, shard).get(ITEMS[item_id])

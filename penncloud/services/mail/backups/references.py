@@ -6,7 +6,7 @@ The structures here have only the fields that all releases have written.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -29,10 +29,7 @@ class _QueueItem(msgspec.Struct):
     message_id: str
 
 
-_T = TypeVar("_T")
-
-
-def entries_as(kind: type[_T]) -> Mapping[str, Columns[str, _T]]:
+def entries_as[T](kind: type[T]) -> Mapping[str, Columns[str, T]]:
     """Return the store columns of message metadata by prefix, set up to decode only the fields of `kind`.
 
     An entry is the last line of its cell. The oldest backups have it in `inbox/` or `sent/`, without flags.

@@ -14,7 +14,7 @@ import zlib
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from attrs import define, field, frozen
 
@@ -66,8 +66,6 @@ _MESSAGES_PER_SLICE: Final = 10
 _INVERTED: Final = bytes.maketrans(b"0123456789abcdef", b"fedcba9876543210")
 
 _Key = tuple[str, int]  # a folder and a UID
-
-_V = TypeVar("_V")
 
 
 class Member(NamedTuple):
@@ -484,5 +482,5 @@ def _modseq(folders: Sequence[FolderStatus]) -> int:
     return max(each.modseq for each in folders)
 
 
-def _put_or_delete(column: Column[_V], value: _V | None) -> SubOperation:
+def _put_or_delete[V](column: Column[V], value: V | None) -> SubOperation:
     return column.delete() if value is None else column.put(value)

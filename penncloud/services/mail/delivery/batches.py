@@ -8,7 +8,7 @@ so that they share one message to the store, and its write to the disk.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from attrs import define, field
 from twisted.internet.defer import Deferred
@@ -18,19 +18,16 @@ from penncloud.platform.environment import Environment
 # Mailboxes whose batches begin before other work gets its turn.
 _MAX_TOGETHER: Final = 16
 
-_T = TypeVar("_T")
-_R = TypeVar("_R")
-
 
 @define(eq=False)
-class _Waiting(Generic[_T, _R]):
+class _Waiting[T, R]:
     token: str
-    item: _T
-    result: Deferred[_R]
+    item: T
+    result: Deferred[R]
 
 
 @define
-class Batches(Generic[_T, _R]):
+class Batches[T, R]:
     """Batches concurrent deliveries to the same mailbox, so that each batch is stored with one call.
 
     `store` gets an owner and up to `max_items` items, and returns a result or an error for each item.
@@ -38,16 +35,16 @@ class Batches(Generic[_T, _R]):
 
     _environment: Environment
     _max_items: int
-    _store: Callable[[str, Sequence[_T]], Awaitable[Sequence[_R | Exception]]]
-    _waiting: dict[str, list[_Waiting[_T, _R]]] = field(factory=dict, init=False)
+    _store: Callable[[str, Sequence[T]], Awaitable[Sequence[R | Exception]]]
+    _waiting: dict[str, list[_Waiting[T, R]]] = field(factory=dict, init=False)
     _starting: list[Deferred[None]] = field(factory=list, init=False)
 
-    def join(self, owner: str, token: str, item: _T) -> Deferred[_R]:
+    def join(self, owner: str, token: str, item: T) -> Deferred[R]:
         """Queue an item for a batched write to a mailbox, and return a Deferred of its result.
 
         It joins the owner's next batch that has no item with this token.
         """
-        waiting: _Waiting[_T, _R] = _Waiting(token, item, Deferred())
+        waiting: _Waiting[T, R] = _Waiting(token, item, Deferred())
         if owner in self._waiting:
             self._waiting[owner].append(waiting)
         else:
@@ -57,7 +54,7 @@ class Batches(Generic[_T, _R]):
 
     async def _store_waiting(self, owner: str) -> None:
         while self._waiting[owner]:
-            batch: list[_Waiting[_T, _R]] = []
+            batch: list[_Waiting[T, R]] = []
             try:
                 # The store confirms several bodies at once. Let all of their messages join the batch.
                 await self._next_start()
@@ -92,9 +89,9 @@ class Batches(Generic[_T, _R]):
         for each in together:
             each.callback(None)
 
-    def _take(self, owner: str) -> list[_Waiting[_T, _R]]:
+    def _take(self, owner: str) -> list[_Waiting[T, R]]:
         waiting = self._waiting[owner]
-        first: dict[str, _Waiting[_T, _R]] = {}
+        first: dict[str, _Waiting[T, R]] = {}
         for each in waiting[: self._max_items]:
             first.setdefault(each.token, each)
         batch = list(first.values())

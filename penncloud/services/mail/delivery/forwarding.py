@@ -335,7 +335,7 @@ class Forwarding:
                 results.append(
                     await self._delivery.lists.take(each, address, self._entry, origin, held)
                 )
-            except (MembersOnly, ListFull):
+            except MembersOnly, ListFull:
                 results.append(False)
         await self.pass_to_old_server(old_targets({address: destination}), path, held)
         return all(results)

@@ -137,6 +137,6 @@ class ReportIntake:
         finding = Deferred.fromCoroutine(self._dns.confirmed_name(address))
         try:
             name = await finding.addTimeout(_LOOKUP_TIMEOUT_S, self._environment.reactor)
-        except (LookupFailed, TimeoutError):
+        except LookupFailed, TimeoutError:
             return ""
         return name if DNS_NAME.fullmatch(name) else ""

@@ -94,7 +94,7 @@ class ImapConnection:
                 self._encrypt()
             except ssl.SSLCertVerificationError:
                 raise
-            except (ssl.SSLError, ConnectionResetError):
+            except ssl.SSLError, ConnectionResetError:
                 self._connect(addresses)  # Other ports can expect STARTTLS, too.
         self._expect_answer()
         self.greeting = self._line()

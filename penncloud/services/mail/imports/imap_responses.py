@@ -109,7 +109,7 @@ def as_seconds(value: Value | None) -> float | None:
     try:
         date = parsedate_to_datetime(value.decode())
         return (date if date.tzinfo else date.replace(tzinfo=UTC)).timestamp()
-    except (ValueError, OverflowError, IndexError):
+    except ValueError, OverflowError, IndexError:
         return None
 
 

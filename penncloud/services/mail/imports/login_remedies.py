@@ -127,5 +127,5 @@ def _lacks_permission(token: str) -> bool:
     try:
         claims = json.loads(urlsafe_b64decode(token.split(".")[1] + "=="))
         return "IMAP.AccessAsApp" not in claims.get("roles", ())
-    except (ValueError, IndexError, AttributeError, TypeError):
+    except ValueError, IndexError, AttributeError, TypeError:
         return False

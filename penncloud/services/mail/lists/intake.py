@@ -163,7 +163,7 @@ class Intake(ListReceiver):
                 await self._unsubscribe(mailing_list, to, entry, origin)
             else:
                 await self._subscribe(mailing_list, code, to, entry, origin)
-        except (BadAddress, MailedLately):
+        except BadAddress, MailedLately:
             pass  # The links in the earlier mails are still valid.
         except TooManyAttempts as error:  # The sender's server tries again later.
             raise ListFull(f"{mailing_list.address()} has had too many requests") from error
@@ -312,7 +312,7 @@ class Intake(ListReceiver):
             if not origin.is_submitted:  # A user has already been told that it is sent.
                 await self._check_author(mailing_list, origin.author)
                 await self._check_room(mailing_list, target, summary.size, is_held=bool(reason))
-        except (ListFull, MembersOnly):
+        except ListFull, MembersOnly:
             await self._release_unused(mailing_list, entry.id)
             raise
         if tombstone or not await bodies.share(entry.id, held, mailing_list.reference):

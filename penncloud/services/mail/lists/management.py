@@ -126,7 +126,7 @@ class ManagedList:
             for x in found.values()
         ]
 
-    def export(self) -> AsyncGenerator[bytes, None]:
+    def export(self) -> AsyncGenerator[bytes]:
         return export_subscribers(self._list)
 
     async def add(self, file: bytes, codec: str = "") -> AddedSubscribers:
@@ -174,7 +174,7 @@ class ManagedList:
         post, _ = await self._held(post_id)
         return _public(post)
 
-    async def download(self, post_id: str) -> AsyncGenerator[bytes, None]:
+    async def download(self, post_id: str) -> AsyncGenerator[bytes]:
         """Return the message of a held post. Raises NoSuchPost."""
         post, _ = await self._held(post_id)
         return self._bodies.read(post.id)
@@ -205,7 +205,7 @@ class ManagedList:
         await self._list.common.audit.record(self._label, action, self._list.name)
 
 
-async def export_subscribers(mailing_list: MailingList) -> AsyncGenerator[bytes, None]:
+async def export_subscribers(mailing_list: MailingList) -> AsyncGenerator[bytes]:
     shown = mailing_list.common.renamed.with_username
     yield write_members((), is_start=True)
     async for page in mailing_list.row.pages(SUBSCRIBERS):

@@ -134,7 +134,7 @@ class _Checked(msgspec.Struct, frozen=True):
 def _decode_stored(value: bytes) -> _Stored | None:
     try:
         return msgspec.msgpack.decode(zstandard.decompress(value), type=_Stored)
-    except (zstandard.ZstdError, msgspec.MsgspecError):
+    except zstandard.ZstdError, msgspec.MsgspecError:
         return None  # A damaged cell must not lock the user out of the folder.
 
 

@@ -77,7 +77,7 @@ FIRST_FLAGS_PAGE: Final = 20
 _SEARCHED_FOR_UNREAD: Final = 500
 _MESSAGE_OBJECTS_BYTES: Final = 600
 
-_V = TypeVar("_V")
+V = TypeVar("V")
 
 
 @frozen
@@ -478,8 +478,8 @@ class Mailbox(Generic[Checked]):
             yield MessageFlags(each, flags, version), entry
 
     async def _between(
-        self, columns: Columns[int, _V], first: int, last: int, max_value: int | None = None
-    ) -> AsyncIterator[tuple[int, _V, int]]:
+        self, columns: Columns[int, V], first: int, last: int, max_value: int | None = None
+    ) -> AsyncIterator[tuple[int, V, int]]:
         """Like `MailboxRow.select`, for a closed range of UIDs."""
         async for page in self.row.pages(
             columns.since(first).before(last + 1), max_value=max_value

@@ -58,7 +58,7 @@ _SPARSE: Final = 1 / 2
 _CLOSED: Final = "closed"
 _IF_OPEN: Final = FORMAT.if_value(FORMAT_VERSION)
 
-_T = TypeVar("_T")
+T = TypeVar("T")
 
 
 class MailboxClosed(PennCloudError):
@@ -87,8 +87,8 @@ class MailboxRow(ReadOnlyRow, Generic[Checked]):
         return INDEX_ROWS.open(self.table, self.owner)
 
     async def select(
-        self, columns: Columns[int, _T], uids: Sequence[int], max_value: int | None = None
-    ) -> list[tuple[int, _T, int]]:
+        self, columns: Columns[int, T], uids: Sequence[int], max_value: int | None = None
+    ) -> list[tuple[int, T, int]]:
         """Return (UID, value, version) for each of the sorted `uids` whose cell exists."""
         if not uids:
             return []
@@ -139,7 +139,7 @@ class MailboxRow(ReadOnlyRow, Generic[Checked]):
         return result
 
     async def update(
-        self: MailboxRow[Edit], column: Column[_T], change: Callable[[_T | None], _T]
+        self: MailboxRow[Edit], column: Column[T], change: Callable[[T | None], T]
     ) -> None:
         """Read, modify and write one cell, like `Row.update`. Raises MailboxClosed."""
         await self._row.update(column, change, write=self.write)

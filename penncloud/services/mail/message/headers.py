@@ -286,7 +286,7 @@ def _parse_date(text: str) -> float | None:
         date = parsedate_to_datetime(text)
         # "-0000" and unknown zones mean UTC (RFC 5322, 3.3 and 4.3), not the zone of this machine.
         return date.replace(tzinfo=date.tzinfo or UTC).timestamp()
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

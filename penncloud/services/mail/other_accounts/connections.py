@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from contextlib import closing
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from twisted.internet import defer
 
@@ -28,15 +28,13 @@ RESPONSE_S: Final = 25.0
 _MAX_KEPT: Final = 300
 _KEPT_S: Final = 150.0
 
-_T = TypeVar("_T")
 
-
-async def with_timeout(
-    environment: Environment, work: Awaitable[_T], host: str, limit_s: float
-) -> _T:
+async def with_timeout[T](
+    environment: Environment, work: Awaitable[T], host: str, limit_s: float
+) -> T:
     """Await work with a server. Raises TryLater if it takes too long; then close the connection."""
 
-    async def wait() -> _T:
+    async def wait() -> T:
         return await work
 
     try:
@@ -45,9 +43,9 @@ async def with_timeout(
         raise TryLater(tr("{host} is not responding", host=host)) from error
 
 
-async def ask_microsoft(
-    environment: Environment, http: OutsideHttp, function: Callable[..., _T], *arguments: object
-) -> _T:
+async def ask_microsoft[T](
+    environment: Environment, http: OutsideHttp, function: Callable[..., T], *arguments: object
+) -> T:
     """Call a function of `imports.oauth`. Raises SourceError."""
     network = BlockingNetwork(environment.reactor, http)
     with closing(network.thread) as thread:

@@ -61,7 +61,9 @@ async def find_in_field(
     numbers = await gather(_find(index, environment, each, words) for each in state.segments)
     if sum(map(len, numbers)) > _MAX_HITS:
         return None
-    ids = await gather(map(index.segments.ids, state.segments, ([sorted(x)] for x in numbers)))
+    ids = await gather(
+        map(index.segments.ids, state.segments, ([sorted(x)] for x in numbers), strict=False)
+    )
     await index.check_not_merged(state)
     distinct = {id_ for (each,) in ids for id_ in each}
     uids = await find_uids(mailbox, folder_id, distinct)

@@ -12,7 +12,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence, Set
 from functools import partial
 from itertools import chain, groupby
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 from attrs import frozen
@@ -73,8 +73,6 @@ _MAX_ID_RANGES: Final = 8
 
 # An index with another number counts as empty, so it is built again.
 _FORMAT: Final = 1
-
-_T = TypeVar("_T")
 
 
 class Progress(Stored, frozen=True):
@@ -273,7 +271,7 @@ class MailIndex:
         batches = in_batches(ordered, lambda each: new[each][0].size)
         async for batch in paced(self.environment, batches):
             messages = await gather(self.read(id_) for _, id_ in batch)
-            terms = map(_terms, batch, map(new.__getitem__, batch), messages)
+            terms = map(_terms, batch, map(new.__getitem__, batch), messages, strict=False)
             await run_in_thread(add_terms, postings, len(documents), terms)
             documents += batch
             if len(postings) > _MAX_NEW_TERMS or batch[-1] is ordered[-1]:
@@ -403,9 +401,9 @@ class MailIndex:
         return True
 
 
-def in_batches(messages: Iterable[_T], size_of: Callable[[_T], int]) -> Iterator[list[_T]]:
+def in_batches[T](messages: Iterable[T], size_of: Callable[[T], int]) -> Iterator[list[T]]:
     """Divide messages into groups that can be read and held in memory at the same time."""
-    batch: list[_T] = []
+    batch: list[T] = []
     total = 0
     for each in messages:
         size = size_of(each)

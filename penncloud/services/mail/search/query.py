@@ -305,7 +305,7 @@ class _Parser:
     def _zone(self) -> tzinfo:
         try:
             return ZoneInfo(self._circumstances.zone)
-        except (ZoneInfoNotFoundError, ValueError, OSError):
+        except ZoneInfoNotFoundError, ValueError, OSError:
             return UTC
 
 

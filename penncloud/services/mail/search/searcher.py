@@ -202,7 +202,7 @@ class MailSearch:
             gather(read(each, with_more if each.has_more else ranges) for each in segments),
             self._lacks_attachments(segments if has_body else (), page),
         )
-        matches = map(partial(_first_matches, condition, lookups), segments, blocks)
+        matches = map(partial(_first_matches, condition, lookups), segments, blocks, strict=False)
         return await self._environment.run_in_thread(lambda: list(matches))
 
     async def _lacks_attachments(self, segments: Sequence[Segment], page: _Page) -> bool:
@@ -215,7 +215,7 @@ class MailSearch:
 
     async def _newest_first(
         self, segments: Sequence[DatedSegment], page: _Page
-    ) -> AsyncGenerator[_Candidate, None]:
+    ) -> AsyncGenerator[_Candidate]:
         """Yield the messages that may match."""
         condition, pace = page.condition, Pace(self._environment)
         needs_index = any(isinstance(each, Indexed) for each, _ in simple_conditions(condition))

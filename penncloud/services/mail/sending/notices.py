@@ -6,7 +6,7 @@ import re
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from html import escape
-from typing import Final, TypeVar
+from typing import Final
 
 from attrs import define
 from twisted.internet.defer import Deferred
@@ -30,7 +30,6 @@ from penncloud.store.table import Unavailable
 _LOGO_ID: Final = "logo@notice"
 # The cloud's own links have a line of their own.
 _LINK: Final = re.compile(r"^ *(https?://\S+)$", re.MULTILINE)
-_T = TypeVar("_T")
 
 
 def _letter(text: str, appearance: Appearance, *, has_logo: bool) -> str:
@@ -46,7 +45,7 @@ def _letter(text: str, appearance: Appearance, *, has_logo: bool) -> str:
     )
 
 
-async def _only(item: _T) -> AsyncIterator[_T]:
+async def _only[T](item: T) -> AsyncIterator[T]:
     yield item
 
 

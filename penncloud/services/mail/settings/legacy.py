@@ -10,7 +10,7 @@ module does not name pass through, so a new one needs no change here. Those of t
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 from attrs import evolve
@@ -19,7 +19,6 @@ from penncloud.platform.stored import without_unknown
 from penncloud.services.base.records import Codec
 from penncloud.services.mail.settings.filters import NO_ACTIONS, FilterCondition, MailFilter
 
-_T = TypeVar("_T")
 _Document = dict[str, Any]
 
 _STORED_NAMES: Final = {"move_to": "folder", "mark_read": "marks_read", "star": "stars"}
@@ -84,7 +83,7 @@ def _from_stored(stored: Any) -> _Document:
     return rule
 
 
-def with_old_filters(plain: Codec[_T]) -> Codec[_T]:
+def with_old_filters[T](plain: Codec[T]) -> Codec[T]:
     """Wrap the JSON codec of a struct with `filters`. It then reads both formats, and writes the old one."""
 
     def convert(data: bytes, convert_filter: Callable[[_Document], _Document]) -> bytes:

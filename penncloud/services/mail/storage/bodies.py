@@ -168,7 +168,7 @@ class Bodies:
 
     async def read(
         self, message_id: str, offset: int = 0, length: int | None = None
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """Yield the content in pieces, see `Blobs.read`. Raises NoSuchMessage, BlobDamaged."""
         stop = None if length is None else offset + length
         raw = (await self._inline(message_id, stop)).value
@@ -293,7 +293,7 @@ class BodyWriter:
         except UploadExpired as error:
             raise MessageExpired from error
 
-    async def read(self) -> AsyncGenerator[bytes, None]:
+    async def read(self) -> AsyncGenerator[bytes]:
         """Yield what was written, after the last `write`. Raises MessageExpired, Unavailable."""
         if self._blob is None:
             yield bytes(self._held)

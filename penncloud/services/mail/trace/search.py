@@ -206,7 +206,7 @@ class MailLog:
         """Return a folder's present name. The log has only its id, so that a deleted name is gone."""
         try:
             return (await self._mailbox(owner).folder(folder_id)).folder.name
-        except (NoSuchFolder, MailboxClosed):
+        except NoSuchFolder, MailboxClosed:
             return "(deleted)"
 
     async def _gaps(self, since: float, until: float) -> list[Gap]:

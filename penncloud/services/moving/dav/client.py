@@ -188,7 +188,7 @@ class DavClient:
 
     async def download(
         self, url: str, size: int | None = None, headers: Mapping[str, str] | None = None
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """Yield a file's bytes, without retries. `size` detects a truncated file or an error page."""
         _, _, stream = await self._open("GET", url, headers or {}, None)
         received = 0

@@ -54,7 +54,7 @@ def user_zone(answer: bytes) -> tzinfo | None:
     """Return the time zone from the response for `USER_PATH`. Older servers name none."""
     try:
         return find_zone(msgspec.json.decode(answer)["ocs"]["data"]["timezone"])
-    except (msgspec.DecodeError, LookupError, TypeError, RecursionError):
+    except msgspec.DecodeError, LookupError, TypeError, RecursionError:
         return None
 
 

@@ -109,7 +109,7 @@ def _answer(file: DataFile, request: wire.GetFolder | wire.GetItem) -> wire.Answ
             result.notes.append(note.wording)
     except TooLarge:
         return wire.Failed("too large", title)
-    except (Damaged, ValueError, OverflowError):
+    except Damaged, ValueError, OverflowError:
         return wire.Failed("damaged", title)
     return result if len(result.data) <= request.max_bytes else wire.Failed("too large", title)
 

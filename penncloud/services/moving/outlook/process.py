@@ -131,7 +131,7 @@ class Process:
                 if not 0 <= answer.number < blocks:
                     break
                 data = self.file.read_at(answer.number * wire.BLOCK_BYTES, wire.BLOCK_BYTES)
-        except (OSError, UnicodeError, RecursionError, msgspec.DecodeError):
+        except OSError, UnicodeError, RecursionError, msgspec.DecodeError:
             return None
         except SourceError:
             self.close()  # It still waits for the block.

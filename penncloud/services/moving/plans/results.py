@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from attrs import frozen
 
@@ -34,8 +34,6 @@ from penncloud.services.moving.plans.rows import (
 )
 
 RESULT: Final = Kind("move_result", tr("Migration result"))
-
-_V = TypeVar("_V")
 
 
 async def announce(
@@ -98,9 +96,9 @@ async def left_out_items(row: Row, user: str, after: str, limit: int) -> list[Le
     return items
 
 
-def _span(
-    columns: Columns[tuple[str, str], _V], user: str, after: str
-) -> Span[tuple[str, str], _V]:
+def _span[V](
+    columns: Columns[tuple[str, str], V], user: str, after: str
+) -> Span[tuple[str, str], V]:
     span = columns.starting_with(f"{user}/" if user else "")
     name, _, key = after.partition("/")
     return span.after((name, key) if after else None)

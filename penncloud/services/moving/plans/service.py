@@ -178,7 +178,7 @@ class MigrationService:
         row = self._row(await self._get(migration_id))
         return await left_out_items(row, user, after, limit)
 
-    async def left_out_csv(self, migration_id: str, user: str = "") -> AsyncGenerator[bytes, None]:
+    async def left_out_csv(self, migration_id: str, user: str = "") -> AsyncGenerator[bytes]:
         items = await self.left_out(migration_id, user, "", _CSV_ROWS)
         yield write_rows([("account", "kind", "outcome", "item", "cause")])
         while items:

@@ -190,7 +190,7 @@ class MigrationWorkers:
         person = ledger.person
         try:
             pause_s = await self._supervise(migration, ledger, self._work(migration, ledger))
-        except (CancelledError, Superseded, Unavailable):
+        except CancelledError, Superseded, Unavailable:
             raise
         except Exception as error:  # noqa: BLE001 - one person must not stop the others
             failures = 1 if ledger.total.added else person.failures + 1
@@ -230,7 +230,7 @@ class MigrationWorkers:
 
         try:
             await self._supervise(migration, ledger, work())
-        except (CancelledError, Superseded, Unavailable):
+        except CancelledError, Superseded, Unavailable:
             raise
         except Exception as error:  # noqa: BLE001 - one person must not stop the others
             ledger.note_check(CheckResult(), (), self._now(), _problem(error))

@@ -25,7 +25,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import closing
-from typing import TypeVar, get_args
+from typing import get_args
 
 from attrs import evolve
 
@@ -58,7 +58,6 @@ from penncloud.services.moving.takeout.parts import (
 from penncloud.services.moving.takeout.products import DATA, LITTER, ending
 from penncloud.services.moving.takeout.tasks import task_batches
 
-_T = TypeVar("_T")
 _Totals = dict[Kind, tuple[int, int]]
 
 
@@ -321,7 +320,7 @@ def _reports(ledger: Ledger) -> int | None:
     return ledger.total.failed + len(ledger.notes)
 
 
-async def _in_thread(reading: Reading, items: Iterator[_T]) -> AsyncIterator[_T]:
+async def _in_thread[T](reading: Reading, items: Iterator[T]) -> AsyncIterator[T]:
     """Advance a blocking iterator in the worker thread, and yield its items one by one.
 
     It does not read ahead, because an archive member is readable only until the next one.

@@ -119,7 +119,7 @@ def _grouped_by_id(items: Iterable[msgspec.Raw]) -> Iterator[tuple[int, msgspec.
     for number, item in enumerate(items, 1):
         try:
             task_id = msgspec.json.decode(item, type=_Identified).id
-        except (msgspec.DecodeError, ValueError):
+        except msgspec.DecodeError, ValueError:
             task_id = None
         groups.setdefault(task_id or number, []).append((number, item))
     for group in groups.values():
@@ -152,7 +152,7 @@ def _convert(tasks: _List, position: str, budget: Budget) -> Iterator[Component 
         try:
             if todo := _repeating_todo(series, repeated.pop(series.id or "", []), budget):
                 yield todo
-        except (msgspec.ValidationError, ValueError, OverflowError, BadObject):
+        except msgspec.ValidationError, ValueError, OverflowError, BadObject:
             yield _without_rule(position, series.title)
     yield from (_without_rule(position, each[0].title) for each in repeated.values())
     if deleted:

@@ -35,7 +35,9 @@ def read_pivots(sheet: Worksheet) -> Iterator[Pivot]:
 
 
 def _add_fields(pivot: Pivot, root: Element, cache: Element) -> None:
-    pivot.fields = list(map(_field, root.findall("pivotFields/*"), cache.findall("cacheFields/*")))
+    pivot.fields = list(
+        map(_field, root.findall("pivotFields/*"), cache.findall("cacheFields/*"), strict=False)
+    )
     for each in root.iterfind("dataFields/*"):
         pivot.values.append((_name(each), integer(each.get("fld"))))
     for each in root.iterfind("pageFields/*"):

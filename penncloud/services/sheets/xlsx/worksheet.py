@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from copy import copy
 from datetime import datetime, timedelta
 from itertools import product
-from typing import Final, TypeVar
+from typing import Final
 from xml.etree.ElementTree import Element
 
 from attrs import define
@@ -55,7 +55,6 @@ _ORDER: Final = """
     rowBreaks colBreaks customProperties cellWatches ignoredErrors smartTags drawing legacyDrawing
 """
 Properties = dict[str, str]
-_T = TypeVar("_T")
 
 
 class Formula(Struct):
@@ -482,7 +481,7 @@ def shortest(number: float) -> int | float:
     return int(number) if number.is_integer() and abs(number) < 1e15 else number
 
 
-def runs(items: dict[int, _T]) -> Iterator[tuple[int, int, _T]]:
+def runs[T](items: dict[int, T]) -> Iterator[tuple[int, int, T]]:
     """Yield the first index, the count and the value of adjacent items that are equal."""
     count = 0
     for index in sorted(items):
@@ -503,7 +502,7 @@ def _shift_inputs(formula: Formula, shift: Insert | Delete) -> None:
                 formula.properties[deleted] = "1"
 
 
-def _shifted(items: dict[int, _T], shift: Insert | Delete) -> dict[int, _T]:
+def _shifted[T](items: dict[int, T], shift: Insert | Delete) -> dict[int, T]:
     """Re-key items by their new row or column, dropping those deleted or pushed off the grid."""
     end = MAX_ROWS if shift.axis == "rows" else MAX_COLUMNS
     step = shift.count if isinstance(shift, Insert) else -shift.count

@@ -99,7 +99,7 @@ class VisitorPages:
                 time_zone=str(zone),
                 client=request.client_address,
             )
-        except (SlotTaken, TooManyRepetitions):
+        except SlotTaken, TooManyRepetitions:
             return await self._show_free_slots(request, opened, zone, problem=sentence(SlotTaken()))
         except (BadAddress, CannotBook) as error:
             return await ask_again(sentence(error))

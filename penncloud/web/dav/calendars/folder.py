@@ -119,7 +119,7 @@ def hex_color(text: str) -> str | None:
 
     try:
         color = "#{:02x}{:02x}{:02x}".format(*ImageColor.getrgb(text))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
     return color if _HEX_COLOR.fullmatch(color) else None
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Callable, Hashable, Mapping, Sequence
-from typing import Any, ClassVar, Generic, TypeVar
+from typing import Any, ClassVar, TypeVar
 
 from attrs import define, field, frozen
 
@@ -39,7 +39,7 @@ R = TypeVar("R", bound=Resource)
 
 
 @frozen
-class Target(Generic[R]):
+class Target[R: Resource]:
     """The destination of a WebDAV write: its path, its parent's id, and any resource already there."""
 
     path: Path
@@ -73,7 +73,7 @@ def has_conditions(request: WebRequest) -> bool:
     return any(map(request.requestHeaders.hasHeader, names))
 
 
-class ResourceTree(ABC, Generic[R]):
+class ResourceTree[R: Resource](ABC):
     """The resources that a user sees below `root`, for one request.
 
     The core checks headers, conditions and locks before it calls a method, and the tree checks the user's
@@ -114,10 +114,10 @@ class ResourceTree(ABC, Generic[R]):
         """Return where to create a path other than the root, or None if its collection does not exist."""
         raise NotImplementedError
 
-    def expect_listing(self, names: frozenset[str], *, has_members: bool) -> None:
+    def expect_listing(self, names: frozenset[str], *, has_members: bool) -> None:  # noqa: B027 - optional
         """Announce which properties will be listed, so that the next `lookup` can prefetch their data."""
 
-    def forget(self) -> None:
+    def forget(self) -> None:  # noqa: B027 - optional
         """Drop prefetched data, which may be stale by now."""
 
     @abstractmethod

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Hashable, Mapping, Sequence
 from functools import partial
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 from urllib.parse import quote
 from xml.etree.ElementTree import Element
 
@@ -35,16 +35,15 @@ from penncloud.web.dav.core.xml import (
 MAX_POLL_BYTES: Final = 16 * 1024 * 1024
 
 Report = Callable[[Call, Element], Awaitable[bytes | None]]
-_T = TypeVar("_T", bound=ResourceTree[Any])
 
 
 @frozen
-class WebDav(Generic[_T]):
+class WebDav[T: ResourceTree[Any]]:
     """Serves each user a tree of the class `_kind`. Clients log in with HTTP Basic authentication."""
 
     _app: Application
     _context: WebContext
-    _kind: type[_T]
+    _kind: type[T]
 
     def mount(self, url: str, **more_methods: Handler) -> None:
         """Register the routes of all WebDAV methods at `url`, which can contain `<user>`.
@@ -104,7 +103,7 @@ class WebDav(Generic[_T]):
             errors={ReadOnlyLocks: 403, TooManyLocks: 507, **(errors or self._kind.errors)},
         )(function)
 
-    def open(self, request: WebRequest, root: Root) -> _T:
+    def open(self, request: WebRequest, root: Root) -> T:
         return self._kind(self._context.cloud, request, root)
 
     def is_own_name(self, request: WebRequest, user: str) -> bool:

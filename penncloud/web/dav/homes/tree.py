@@ -6,7 +6,7 @@ from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import ClassVar, Final, Generic, Protocol, TypeVar
+from typing import ClassVar, Final, Protocol, TypeVar
 
 from attrs import define, frozen
 from twisted.web.http import datetimeToString
@@ -127,7 +127,7 @@ F = TypeVar("F", bound=Folder)
 
 
 @define(kw_only=True)
-class Node(Resource, Generic[F]):
+class Node[F: Folder](Resource):
     """A resource in a home's tree: the home itself, a calendar or address book, or an object in it."""
 
     folder: F | None = None  # the collection itself, or that of the object

@@ -113,7 +113,7 @@ class _EditorSocket(TextSocket):
             return
         try:
             message = _REQUESTS.decode(text)
-        except (msgspec.DecodeError, RecursionError):
+        except msgspec.DecodeError, RecursionError:
             message = None
         me, room = self._participant, self._room
         match message:
