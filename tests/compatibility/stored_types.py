@@ -10,7 +10,7 @@ import sys
 from collections.abc import Iterator
 from importlib import import_module
 from pathlib import Path
-from typing import Any
+from typing import Any, get_origin
 
 import msgspec
 from msgspec import Struct, inspect
@@ -77,13 +77,14 @@ class Schema(Struct):
         return {type(info).__name__.removesuffix("Type") + _limits(info): Form()}
 
     def _struct(self, info: Any) -> str:
-        name = f"{info.cls.__module__}.{info.cls.__name__}"
+        cls = get_origin(info.cls) or info.cls
+        name = f"{cls.__module__}.{cls.__name__}"
         if name in self.structs:
             return name
         is_tuple = isinstance(info, inspect.NamedTupleType)
         is_struct = isinstance(info, inspect.StructType)
-        is_stored = any(each.__name__ == "Stored" for each in info.cls.__mro__)
-        omits_defaults = is_struct and info.cls.__struct_config__.omit_defaults
+        is_stored = any(each.__name__ == "Stored" for each in cls.__mro__)
+        omits_defaults = is_struct and cls.__struct_config__.omit_defaults
         self.structs[name] = record = Record(
             fields={},
             is_array=is_tuple or (is_struct and info.array_like),
