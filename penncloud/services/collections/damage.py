@@ -10,7 +10,6 @@ from attrs import frozen
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.blobs import skipping_lost
-from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.damaged_items import (
     CellName,
     DamagedItem,
@@ -20,7 +19,7 @@ from penncloud.services.base.damaged_items import (
 from penncloud.services.base.declarations import LostContent
 from penncloud.services.base.trash import NotInTrash
 from penncloud.services.collections.cells import OBJECTS, TRASHED_OBJECTS
-from penncloud.services.collections.collections import Collection, Delete
+from penncloud.services.collections.collections import Collection
 from penncloud.services.collections.contents import Contents
 from penncloud.services.collections.store import Collections
 
@@ -79,12 +78,6 @@ class ObjectFinder(ItemFinder):
             cells=[cell],
             owner=owner,
             url="/trash" if collection.is_trashed else await self._url_of(collection, name),
-            remove=partial(self._delete, collection, name),
+            remove=partial(self._collections.delete_damaged, collection, name),
         )
         search.add(item)
-
-    @retry_on_conflict
-    async def _delete(self, collection: Collection, name: str) -> None:
-        await self._collections.change(
-            await self._collections.refreshed(collection), [Delete(name)]
-        )

@@ -26,7 +26,6 @@ from penncloud.services.collections.collections import (
     BadObject,
     Collection,
     CollectionExists,
-    Delete,
     NoSuchCollection,
     StoredObject,
 )
@@ -171,15 +170,14 @@ class CollectionRestore(ABC):
         self._restoration.add(_title(saved))
         return created
 
-    @retry_on_conflict
     async def _delete_damaged(self, target: Collection, uids: Sequence[str]) -> None:
         """Delete the unreadable objects with these UIDs, so that they count as missing."""
         collections = self._bin.collections
         contents = collections.contents(target)
         names = list((await contents.names_of(uids)).values())
         readable = {each.name for each in await contents.readable_objects(names)}
-        if damaged := [Delete(each) for each in names if each not in readable]:
-            await collections.change(await collections.refreshed(target), damaged)
+        for name in sorted(set(names) - readable):
+            await collections.delete_damaged(target, name)
 
     async def _present(self, target: Collection, uids: Sequence[str]) -> set[str]:
         """Return the UIDs that are in a collection, or have come into another one since the backup."""

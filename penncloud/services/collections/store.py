@@ -14,7 +14,7 @@ removes the rest. Columns and grants have its random id, so a new one with its n
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -74,10 +74,31 @@ from penncloud.store.wire.limits import MAX_MUTATIONS
 
 
 @frozen
+class _LostObject:
+    """What the other cells tell about an object whose own cell is damaged or missing.
+
+    `header` lacks the UID, so `uids` has the cells that lead from a UID to the object.
+    """
+
+    header: Header
+    size: int
+    uids: Sequence[Record[Any, str]]
+
+    @property
+    def stand_in(self) -> tuple[Header, bytes]:
+        return self.header, bytes(self.size)
+
+
+async def _unchanged(contents: Contents, _name: str) -> Collection:
+    return contents.collection
+
+
+@frozen
 class Collections:
     """Stores calendars or address books and their items, without access checks. Methods raise Unavailable.
 
     rows: counted, and with `COLLECTION_CELLS`. cleanup: a job per owner, whose handler is `clean_up`.
+    uncount: returns a collection whose properties no longer count a lost object, which is being deleted.
     """
 
     _table: Table
@@ -88,6 +109,7 @@ class Collections:
     rows: RowKind
     cleanup: JobKind
     default_title: str
+    _uncount: Callable[[Contents, str], Awaitable[Collection]] = _unchanged
 
     def contents(self, collection: Collection) -> Contents:
         return Contents(self._row(collection.owner), collection)
@@ -210,30 +232,41 @@ class Collections:
     ) -> Collection:
         """Store and delete several objects, each name once, in one mutation with additional `operations`.
 
+        A damaged object is replaced or deleted like any other, but does not go to the trash.
         Raises Conflict if the collection has changed since it was read, BadObject and QuotaExceeded.
         """
         owner, puts = collection.owner, [each for each in changes if isinstance(each, Put)]
         for put in puts:
             check_put(put)
-        objects = [OBJECTS[collection.id, each.name] for each in changes]
+        row, objects = self._row(owner), OBJECTS.under(collection.id)
         uids = [NAMES[collection.id, put.uid] for put in puts]
+        columns = {each.name: objects[each.name] for each in changes}
+        lost: dict[str, _LostObject] = {}
         try:
             loaded, usage = await both(
-                self._row(owner).load([*objects, *uids]), self._quotas.room(owner)
+                row.load([*columns.values(), *uids]), self._quotas.room(owner)
             )
         except StorageFailed as error:
             if error.code != DAMAGED:
                 raise
-            collection = await self._delete_damaged(collection, changes, error)
-            return await self.change(collection, changes, operations, ignores_quota=ignores_quota)
+            lost = await self._find_damaged(collection, list(columns))
+            readable = [column for name, column in columns.items() if name not in lost]
+            loaded, usage = await both(row.load([*readable, *uids]), self._quotas.room(owner))
         names, taken = {each.name for each in changes}, dict[str, str]()
         for put, column in zip(puts, uids, strict=True):
             if (holder := loaded[column].value) is not None and holder not in names:
                 raise UidTaken(holder)
             if taken.setdefault(put.uid, put.name) != put.name:
                 raise UidTaken(taken[put.uid])
-        old_objects = [loaded[each].value for each in objects]
-        changed, written = _apply(collection, changes, old_objects, self.environment.now())
+        old_objects = [None if name in lost else loaded[x].value for name, x in columns.items()]
+        replaced = [
+            lost[name].stand_in if name in lost else old
+            for name, old in zip(columns, old_objects, strict=True)
+        ]
+        changed, written = _apply(collection, changes, replaced, self.environment.now())
+        kept_uids = {column.name for column in uids}
+        old_uids = [uid for each in lost.values() for uid in each.uids]
+        written += [each.delete() for each in old_uids if each.column.name not in kept_uids]
         added = 0 if collection.is_trashed else changed.size - collection.size
         if added > 0 and not ignores_quota:
             usage.check(added)
@@ -249,43 +282,41 @@ class Collections:
                     return await self._store(changed, [*written, *kept, *counting, *operations])
         return await self._store(changed, [*written, *counting, *operations])
 
-    async def _delete_damaged(
-        self, collection: Collection, changes: Sequence[Put | Delete], error: StorageFailed
-    ) -> Collection:
-        """Delete the first unreadable object that a change replaces or deletes, or else raise `error`."""
-        contents, row = self.contents(collection), self._row(collection.owner)
-        names = [each.name for each in changes]
-        readable = {each.name for each in await contents.readable_objects(names)}
-        log = await row.take(LOG.under(collection.id), collection.sequence)
-        for logged in log:
-            entry = logged.value
-            if entry.etag and entry.name in names and entry.name not in readable:
-                return await self._delete_lost(collection, logged)
-        raise error
+    @retry_on_conflict
+    async def delete_damaged(self, collection: Collection, name: str) -> None:
+        """Delete an unreadable object for good. Raises NoSuchCollection."""
+        contents = self.contents(await self.refreshed(collection))
+        await self.change(await self._uncount(contents, name), [Delete(name)])
 
-    async def _delete_lost(self, collection: Collection, logged: Record[int, Entry]) -> Collection:
-        """Delete an object whose cell is damaged or missing.
+    async def _find_damaged(
+        self, collection: Collection, names: Sequence[str]
+    ) -> dict[str, _LostObject]:
+        """Return those of some objects that are listed, but cannot be read."""
+        readable = await self.contents(collection).readable_objects(names)
+        unreadable = set(names) - {each.name for each in readable}
+        log = self._row(collection.owner).scan(LOG.under(collection.id))
+        return {
+            logged.value.name: await self._describe_lost(collection, logged)
+            async for logged in log
+            if logged.value.etag and logged.value.name in unreadable
+        }
 
-        Its header is lost too, so its other cells are found by scanning the collection.
-        """
+    async def _describe_lost(
+        self, collection: Collection, logged: Record[int, Entry]
+    ) -> _LostObject:
+        """Find the other cells of an object by scanning the collection, because its header is lost."""
         row, entry = self._row(collection.owner), logged.value
         index = [each.partition("\0") for each in await row.keys(INDEX.under(collection.id))]
-        keys = tuple(key for key, _, name in index if name == entry.name)
         header = Header(
             uid="",
             etag=entry.etag,
             modified=entry.modified,
             sequence=logged.key,
-            keys=keys,
+            keys=tuple(key for key, _, name in index if name == entry.name),
             notes={},
         )
-        changed, operations = _apply(
-            collection, [Delete(entry.name)], [(header, bytes(entry.size))], self.environment.now()
-        )
-        uids = row.scan(NAMES.under(collection.id))
-        operations += [each.delete() async for each in uids if each.value == entry.name]
-        freed = 0 if collection.is_trashed else entry.size
-        return await self._store(changed, [*operations, *add_to_used(-freed)])
+        uids = [x async for x in row.scan(NAMES.under(collection.id)) if x.value == entry.name]
+        return _LostObject(header, entry.size, uids)
 
     def _trash_operations(
         self,
@@ -365,7 +396,17 @@ class Collections:
         log = row.scan(LOG.under(collection.id))
         for logged in [x async for x in log if x.value.etag and x.value.name not in names]:
             # After a lost write, the count can be without the object already.
-            collection = await self._delete_lost(replace(collection, count=len(names) + 1), logged)
+            collection = await self._unlist(replace(collection, count=len(names) + 1), logged)
+
+    async def _unlist(self, collection: Collection, logged: Record[int, Entry]) -> Collection:
+        name, lost = logged.value.name, await self._describe_lost(collection, logged)
+        collection = await self._uncount(self.contents(collection), name)
+        changed, operations = _apply(
+            collection, [Delete(name)], [lost.stand_in], self.environment.now()
+        )
+        operations += [each.delete() for each in lost.uids]
+        freed = 0 if collection.is_trashed else lost.size
+        return await self._store(changed, [*operations, *add_to_used(-freed)])
 
     @retry_on_conflict
     async def invalidate_tokens(self, owner: str) -> None:

@@ -244,24 +244,14 @@ class AddressBook(Generic[Checked]):
         added = [SUMMARY_CODEC.decode(each) for each in stored if each]
         if _birthdays(added) != _birthdays(replaced):
             await self._collections.jobs.expect_change(BIRTHDAYS, self.collection.owner)
-        sizes = self.categories()
-        for step, summaries in (-1, replaced), (1, added):
-            for group in (group for each in summaries for group in each.groups):
-                title, size = sizes.pop(group_id(group), (group, 0))
-                if size + step > 0 and len(sizes) < MAX_GROUPS:
-                    sizes[group_id(group)] = title, size + step
-        counted = {_CATEGORIES: msgspec.json.encode(list(sizes.values())).decode()}
-        collection = msgspec.structs.replace(
-            self.collection, properties=self.collection.properties | counted
-        )
+        collection = _counted(self.collection, replaced, added)
         self.collection = await self._collections.change(
             collection, changes, operations, ignores_quota=ignores_quota
         )
 
     def categories(self) -> dict[str, tuple[str, int]]:
         """Return the name and size of each group in CATEGORIES, by its `group_id`."""
-        text = self.collection.properties.get(_CATEGORIES, "[]")
-        return {group_id(x[0]): x for x in msgspec.json.decode(text, type=list[tuple[str, int]])}
+        return _categories(self.collection)
 
     @property
     def base(self) -> Base:
@@ -306,6 +296,7 @@ class AddressBooks:
             rows=CONTACT_ROWS,
             cleanup=CLEANUP,
             default_title="Contacts",
+            uncount=self._uncount,
         )
         self._renderer = Renderer(common.environment.reactor)
         self._people = PeopleCards(
@@ -314,6 +305,13 @@ class AddressBooks:
             common.environment,
             common.cluster.domain,
         )
+
+    async def _uncount(self, contents: Contents, name: str) -> Collection:
+        """Take a lost card out of the categories and the birthdays of its address book."""
+        summaries = await self.as_owner(contents.collection).summaries([name])
+        if _birthdays(summaries):
+            await self.collections.jobs.expect_change(BIRTHDAYS, contents.collection.owner)
+        return _counted(contents.collection, summaries, ())
 
     async def of(self, user: str) -> list[AddressBook[Read]]:
         """Return the user's own address books, followed by the directory of the cloud's users."""
@@ -346,6 +344,23 @@ class AddressBooks:
         settings["properties"] = without_categories(settings.get("properties", {}))
         created = await self.collections.create(user, key, **_checked(settings))
         return AddressBook(self.collections, created, self._renderer)
+
+
+def _categories(book: Collection) -> dict[str, tuple[str, int]]:
+    text = book.properties.get(_CATEGORIES, "[]")
+    return {group_id(x[0]): x for x in msgspec.json.decode(text, type=list[tuple[str, int]])}
+
+
+def _counted(book: Collection, removed: Sequence[Summary], added: Sequence[Summary]) -> Collection:
+    """Return an address book with the sizes that its categories have after a change."""
+    sizes = _categories(book)
+    for step, summaries in (-1, removed), (1, added):
+        for group in (group for each in summaries for group in each.groups):
+            title, size = sizes.pop(group_id(group), (group, 0))
+            if size + step > 0 and len(sizes) < MAX_GROUPS:
+                sizes[group_id(group)] = title, size + step
+    counted = {_CATEGORIES: msgspec.json.encode(list(sizes.values())).decode()}
+    return msgspec.structs.replace(book, properties=book.properties | counted)
 
 
 def without_categories(properties: dict[str, str]) -> dict[str, str]:

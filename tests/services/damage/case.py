@@ -76,10 +76,11 @@ class DamageCase(SynchronousTestCase):
 
         return self.do(read())
 
-    def add_contact(self, name):
+    def add_contact(self, name, **fields):
         """Add a contact for alice, and return its cell."""
         book = self.do(self.cloud.address_books.open("alice", DEFAULT))
-        contact = self.do(self.cloud.contacts.add("alice", book.key, Fields(full_name=name)))
+        details = Fields(full_name=name, **fields)
+        contact = self.do(self.cloud.contacts.add("alice", book.key, details))
         return b"contacts/alice", f"object/{book.collection.id}/{contact.name}".encode()
 
     def damage_blob(self, ref):

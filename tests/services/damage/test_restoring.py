@@ -79,6 +79,36 @@ class RestoreTests(DamageCase):
         self.assertEqual(len(self.do(book.changes("", 9)).entries), 1)
         self.assertEqual(book.collection.count, 1)
 
+    def add_friends(self):
+        """Add two contacts to a category, and return the cell of the first, who has another one too."""
+        cell = self.add_contact("Ada Lovelace", groups=("Friends", "Poets"))
+        self.add_contact("Grace Hopper", groups=("Friends",))
+        return cell
+
+    def categories(self):
+        return dict(
+            self.do(self.cloud.address_books.open("alice", "default")).categories().values()
+        )
+
+    def test_a_contact_that_the_backup_lacks_leaves_its_categories(self):
+        self.table.damage(*self.add_friends())
+        self.back_up()
+        restore(self.cloud, self.do, self.repository)
+        self.assertEqual(self.categories(), {"Friends": 1})
+
+    def test_a_contact_that_an_administrator_deletes_leaves_its_categories(self):
+        self.table.damage(*self.add_friends())
+        [item] = self.items()
+        self.do(item.remove())
+        self.assertEqual(self.categories(), {"Friends": 1})
+
+    def test_a_restored_contact_counts_once_in_its_categories(self):
+        cell = self.add_friends()
+        manifest = self.back_up()
+        self.table.damage(*cell)
+        self.restore("contacts", manifest, replaces=True)
+        self.assertEqual(self.categories(), {"Friends": 2, "Poets": 1})
+
     def test_a_damaged_contact_is_replaced(self):
         cell = self.add_contact("Ada Lovelace")
         self.add_contact("Grace Hopper")

@@ -5,7 +5,7 @@ import re
 from penncloud.services.base.rights import Edit, NotAllowed
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.view import SEPARATOR
-from penncloud.services.damage.cells import list_cells
+from penncloud.services.damage.cells import list_cells, write_back
 from penncloud.services.damage.naming import find_items
 from tests.web.dav.homes import DEFAULT, HomeCase, card, event, names, time_range
 
@@ -21,6 +21,7 @@ class DamagedObjectChecks:
         self.url = self.folder + "a"
         answer = await self.check(201, "PUT", self.url, self.content("Old"))
         [self.etag] = answer.headers.getRawHeaders("etag")
+        self.saved = (await self.table.get(self.row, b"object/default/a")).value
         self.table.damage(self.row, b"object/default/a")
         await self.check(500, "GET", self.url)
 
@@ -30,10 +31,33 @@ class DamagedObjectChecks:
         self.assertEqual(await list_cells(self.table), {})
         await self.check(201, "PUT", self.folder + "same-uid", self.content("New"))
 
+    async def assert_repairable(self):
+        [cell] = (await list_cells(self.table)).values()
+        self.assertTrue(await write_back(self.table, cell, self.saved))
+        self.assertIn(b":Old", (await self.check(200, "GET", self.url)).body)
+
     async def test_put_replaces_it(self):
         await self.check(204, "PUT", self.url, self.content("New"), if_match=self.etag)
         self.assertIn(b":New", (await self.check(200, "GET", self.url)).body)
         self.assertEqual(await list_cells(self.table), {})
+
+    async def test_a_replacement_with_another_uid_frees_the_old_one(self):
+        await self.check(204, "PUT", self.url, self.content("New", uid="other"))
+        await self.check(201, "PUT", self.folder + "same-uid", self.content("New"))
+
+    async def test_a_replacement_keeps_its_uid_taken(self):
+        await self.check(204, "PUT", self.url, self.content("New"))
+        await self.check(409, "PUT", self.folder + "same-uid", self.content("New"))
+
+    async def test_a_replacement_above_the_quota_leaves_it_for_a_repair(self):
+        await self.cloud.accounts.set_quota("ann", 1000)
+        await self.check(507, "PUT", self.url, self.content("New" * 1000))
+        await self.assert_repairable()
+
+    async def test_a_replacement_with_a_taken_uid_leaves_it_for_a_repair(self):
+        await self.check(201, "PUT", self.folder + "b", self.content("Other", uid="b"))
+        await self.check(409, "PUT", self.url, self.content("New", uid="b"))
+        await self.assert_repairable()
 
     async def test_delete_removes_it(self):
         await self.check(204, "DELETE", self.url, if_match=self.etag)
@@ -73,8 +97,8 @@ class DamagedContactTests(DamagedObjectChecks, HomeCase):
     multiget, data = "v:addressbook-multiget", "v:address-data"
     api_url = "/api/v1/contacts/books/default/contacts/a"
 
-    def content(self, text):
-        return card("a", f"NOTE:{text}")
+    def content(self, text, uid="a"):
+        return card(uid, f"NOTE:{text}")
 
 
 class DamagedEventTests(DamagedObjectChecks, HomeCase):
@@ -82,8 +106,8 @@ class DamagedEventTests(DamagedObjectChecks, HomeCase):
     multiget, data = "c:calendar-multiget", "c:calendar-data"
     api_url = "/api/v1/calendars/default/events/a"
 
-    def content(self, text):
-        return event("a", f"SUMMARY:{text}")
+    def content(self, text, uid="a"):
+        return event(uid, f"SUMMARY:{text}")
 
     async def test_a_period_without_other_events_is_empty(self):
         period = time_range("0310T0000", "0311T0000")
