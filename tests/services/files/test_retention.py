@@ -31,3 +31,21 @@ class RetentionTests(TransferCase):
         self.begin_upgrade()
         before = len(run_now(self.home.versions(self.file)))
         self.assertEqual(len(self.versions_after(400)), before)
+
+    def test_a_save_deletes_no_old_versions_until_an_upgrade_is_finalized(self):
+        self.begin_upgrade()
+        before = self.versions_after(400)
+        self.file = self.save("ann", "diary.txt", b"a year later")
+        self.assertEqual(set(self.versions_after(0)), {*before, b"day 56"})
+
+    def test_a_save_that_adds_no_version_keeps_the_latest_one(self):
+        self.assertEqual(self.versions_after(400), [b"day 55"])
+        self.save("ann", "diary.tmp", b"day 56")
+        self.file = self.move("ann", "diary.tmp", "diary.txt", overwrite=True)
+        self.assertEqual(self.versions_after(0), [b"day 55"])
+
+    def test_the_last_content_that_somebody_else_replaced_stays(self):
+        for number, user in enumerate(("ann", "bob", "ann", "ann")):
+            self.save(user, "work/list.txt", b"%d" % number)
+        self.file = self.entry("ann", "work/list.txt")
+        self.assertEqual(sorted(self.versions_after(400)), [b"0", b"1", b"2"])

@@ -23,7 +23,7 @@ from penncloud.services.base.blobs import BlobRef, Blobs, NewBlob
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.jobs.retention import Timeline
 from penncloud.services.base.legacy import NEW_FORMATS
-from penncloud.services.base.records import UNKNOWN, Identity, json_of
+from penncloud.services.base.records import Identity, json_of
 from penncloud.services.base.rights import Edit, Manage, Read
 from penncloud.services.files.history.past import visible_versions
 from penncloud.services.files.tree.cells import TREE, VERSIONS, if_unchanged, put_entry
@@ -49,12 +49,13 @@ _MINUTE_S: Final = 60.0
 _HOUR_S: Final = 60 * _MINUTE_S
 _DAY_S: Final = 24 * _HOUR_S
 _WEEK_S: Final = 7 * _DAY_S
+_WEEKLY_S: Final = 90 * _DAY_S
 # Up to this age, one version of each interval is kept. All older ones are in one endless interval.
 _INTERVALS: Final = (
     (_HOUR_S, _MINUTE_S),
     (_DAY_S, _HOUR_S),
     (30 * _DAY_S, _DAY_S),
-    (90 * _DAY_S, _WEEK_S),
+    (_WEEKLY_S, _WEEK_S),
     (365 * _DAY_S, 4 * _WEEK_S),
 )
 # The cleanup reads all versions at most this often. The sweep runs it for owners who change nothing.
@@ -135,8 +136,15 @@ async def retire_content(
     deleted = []
     # Most saves delete nothing, and so need not read whether the clock was wrong.
     if superfluous_versions(versions, replaced.author, Timeline(now)):
-        timeline = await tree.storage.common.jobs.retention.timeline()
-        deleted = superfluous_versions(versions, replaced.author, timeline)[:_MAX_DELETED_VERSIONS]
+        common = tree.storage.common
+        timeline = await common.jobs.retention.timeline()
+        deleted = superfluous_versions(versions, replaced.author, timeline)
+        if not await common.migrations.is_finalized(NEW_FORMATS):
+            # A rollback must find the weekly versions that the previous release keeps.
+            deleted = [each for each in deleted if timeline.age_s(each.replaced) < _WEEKLY_S]
+        if not keeps_version:
+            deleted = [each for each in deleted if each is not versions[-1]]
+        del deleted[_MAX_DELETED_VERSIONS:]
     if displaced and displaced not in deleted:
         deleted.append(displaced)
     for version in deleted:
@@ -262,7 +270,8 @@ async def thin_out(tree: Tree[Edit]) -> None:
         return
     timeline = await common.jobs.retention.timeline()
     async for file_id, versions in _versions_by_file(tree):
-        superfluous = superfluous_versions(versions, UNKNOWN, timeline)
+        # The latest stays anyway, and must not count as its author's last one that somebody replaced.
+        superfluous = superfluous_versions(versions, versions[-1].author, timeline)
         superfluous = [each for each in superfluous if each is not versions[-1]]
         await delete_versions(tree, [(file_id, each) for each in superfluous])
     await tree.writable_row().put(_THINNED, now)
