@@ -31,6 +31,7 @@ from penncloud.services.backups.storage.ingestion import Ingestion
 from penncloud.services.backups.storage.repository import Manifest, Repository
 from penncloud.services.base.consequences import Preview
 from penncloud.services.cloud import Cloud
+from penncloud.services.damage.missing import record_missing
 from penncloud.store.offline.servers import NewCluster
 from penncloud.store.offline.table import new_table
 
@@ -100,6 +101,7 @@ def restore_offline(
                     plan = await ingestion.run(
                         table, initial_tablets, environment.now(), choices_of(arguments)
                     )
+                await record_missing(table, ingestion.gaps)
                 await finish(cloud, servers, plan)
         finally:
             await disk.close()

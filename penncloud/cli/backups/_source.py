@@ -22,13 +22,17 @@ from penncloud.services.backups.plan.plan import is_bucket
 from penncloud.services.backups.plan.plans import BackupPlans
 from penncloud.services.backups.plan.state import StoredPlan, last_regular
 from penncloud.services.backups.storage.checkpoints import keep_trying
+from penncloud.services.backups.storage.contents import Gap
 from penncloud.services.backups.storage.create import create_backup, get_cluster_id
 from penncloud.services.backups.storage.files import lacks_space
+from penncloud.services.backups.storage.layers import CellName
 from penncloud.services.backups.storage.repository import Manifest, Repository, ShowProgress
 from penncloud.services.cloud import DECLARATIONS, Cloud
 from penncloud.services.common import Common
+from penncloud.services.damage.missing import record_missing
 from penncloud.store.client.connect import StoreTable, started, take_snapshot
 from penncloud.store.coordinator.messages import ClusterView
+from penncloud.store.table import StorageFailed, Unavailable
 
 
 def open_confirmations(
@@ -138,6 +142,7 @@ class Source:
                     domains=self._domains,
                     is_private=is_private_host(self.host),
                     progress=show,
+                    note_missing=self._note_missing,
                 )
             except OSError as error:
                 if lacks_space(error):
@@ -158,6 +163,11 @@ class Source:
             f" ({manifest.new_bytes:,} bytes new)"
         )
         return manifest
+
+    async def _note_missing(self, gaps: dict[CellName, Gap]) -> None:
+        # A cloud that cannot write needs its backup all the more.
+        with suppress(Unavailable, StorageFailed):
+            await record_missing(self._table, gaps)
 
     async def _relieve_shared_disk(self, repository: Repository) -> None:
         """Give up the unfinished backup if it fills a disk that the cloud needs."""

@@ -84,6 +84,7 @@ from penncloud.services.base.access_rules import Choices
 from penncloud.services.base.consequences import Consequence, Preview
 from penncloud.services.cloud import DECLARATIONS, Cloud
 from penncloud.services.cluster.configuration import read_report
+from penncloud.services.damage.missing import record_missing
 from penncloud.store.client.connect import StoreTable, connect_loader, started, take_snapshot
 
 _SETTINGS_WAIT_S: Final = 600.0
@@ -328,6 +329,7 @@ def _restore(
                         actor=actor(),
                         lost=checked.lost,
                     )
+                await record_missing(table, checked.gaps)
                 progress.print(f"Restored {manifest.name}")
                 if not is_new:
                     use_up_final(repository, manifest)

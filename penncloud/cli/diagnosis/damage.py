@@ -35,7 +35,8 @@ from penncloud.services.cloud import Cloud
 from penncloud.services.damage.cells import list_cells
 from penncloud.services.damage.healing import delete_item, repair
 from penncloud.services.damage.job import repair_plan
-from penncloud.services.damage.naming import find_items
+from penncloud.services.damage.missing import list_missing
+from penncloud.services.damage.naming import find_listed_items
 
 
 class _Listed(msgspec.Struct, frozen=True):
@@ -82,7 +83,7 @@ def add_to(commands: Any) -> None:
 
 
 async def _damaged_items(cloud: Cloud) -> list[DamagedItem]:
-    items = await find_items(cloud, await list_cells(cloud.table))
+    items = await find_listed_items(cloud, await list_cells(cloud.table))
     return sorted((each for each in items if each.is_needed), key=lambda each: each.label)
 
 
@@ -140,8 +141,12 @@ def _repair(arguments: argparse.Namespace) -> int:
         for each in repaired:
             _print(f"Repaired from {each.backup}", each.label)
         remaining = await _damaged_items(cloud)
+        missing = await list_missing(cloud.table)
         for item in remaining:
-            _print("Not in these backups", item.label)
+            if missing.isdisjoint(item.cells):
+                _print("Not in these backups", item.label)
+            else:
+                _print("Missing, so it needs `penncloud restore --user`", item.label)
         if not (repaired or remaining):
             print_line("No damage is known.")
         return FAILED if remaining else DONE

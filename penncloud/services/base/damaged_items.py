@@ -110,6 +110,9 @@ class ItemSearch:
                 if not self._chunks and not self._shared:
                     return
 
+    def all_owners(self) -> AsyncIterator[str]:
+        return self._owners()
+
     def rows_of(self, kind: RowKind) -> Iterator[tuple[str, list[CellName]]]:
         """Yield the placeholder of each row of a kind, with its cells that are not claimed and no chunks."""
         for row, cells in sorted(self._by_row.items()):

@@ -5,6 +5,7 @@ Single values, while the cloud runs:
 - `feature`: polls the store for damage, and has the health check
 - `job`: runs the following steps when the damage has changed
 - `cells`: lists, deletes and rewrites the damaged cells
+- `missing`: records the contents that are absent, which the store cannot list
 - `naming`: finds the items, such as files, to which the cells belong
 - `report`: the stored list of these items
 - `healing`: writes values back from a backup

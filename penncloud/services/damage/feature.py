@@ -23,7 +23,7 @@ from penncloud.services.base.notifications import Source
 from penncloud.services.common import Common
 from penncloud.services.damage.cells import list_cells
 from penncloud.services.damage.job import Cells, DamageJob, is_given_up
-from penncloud.services.damage.naming import find_items
+from penncloud.services.damage.naming import find_listed_items
 from penncloud.services.damage.notifications import SOURCE, DamageNotifications
 from penncloud.services.damage.report import (
     CLEARED,
@@ -119,7 +119,7 @@ class DamageFeature(Feature, ItemFinder):
     async def _search_labels(self, cells: Cells, state: State) -> list[str]:
         """Return the labels of the items that will remain after the next run of the job."""
         now, labels = self._common.environment.now(), []
-        for item in await find_items(self._common, cells):
+        for item in await find_listed_items(self._common, cells):
             known = await self._row.get(ITEMS[key_of(item)]) if item.retired_at else None
             if item.is_needed and not is_given_up(item, known.found_at if known else now, state):
                 labels.append(item.label)

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import filterfalse
 
 from penncloud.services.backups.storage.lookup import find_values
 from penncloud.services.backups.storage.repository import Repository
 from penncloud.services.base.damaged_items import CellName, DamagedItem
 from penncloud.services.common import Common
-from penncloud.services.damage.cells import is_any_unreadable, list_cells, write_back
+from penncloud.services.damage.cells import is_any_unreadable, is_missing, list_cells, write_back
 from penncloud.services.damage.naming import find_items
 from penncloud.services.damage.notifications import tell_repaired
 from penncloud.services.damage.report import FOLLOW_DAMAGE, Cleared, record_cleared
@@ -23,7 +24,7 @@ async def repair(
     """
     written: dict[CellName, str] = {}
     cells = await list_cells(common.table)
-    found = find_values(repository, cells.values())
+    found = find_values(repository, filterfalse(is_missing, cells.values()))
     try:
         while (each := await common.environment.run_in_thread(next, found, None)) is not None:
             cell, manifest, value = each

@@ -27,11 +27,11 @@ from penncloud.services.common import Common
 from penncloud.services.damage.cells import (
     are_unchanged,
     delete_cells,
-    digest_of,
     is_any_unreadable,
+    is_missing,
     list_cells,
 )
-from penncloud.services.damage.naming import find_items
+from penncloud.services.damage.naming import find_listed_items
 from penncloud.services.damage.notifications import tell_damaged, tell_removed
 from penncloud.services.damage.report import (
     DAMAGE_ROW,
@@ -42,6 +42,7 @@ from penncloud.services.damage.report import (
     Cleared,
     KnownItem,
     State,
+    digest_of,
     key_of,
     record_cleared,
 )
@@ -101,7 +102,9 @@ class DamageJob:
         table, backups = self._common.table, await self._backups()
         cells, items = await self._survey()
         tried = set(cells.values())
-        state = await self._repair(tried, backups) if items else State()
+        # Without a checksum, nothing shows that a backup has the right value of a missing cell.
+        is_repairable = bool(items) and not all(map(is_missing, tried))
+        state = await self._repair(tried, backups) if is_repairable else State()
         if await list_cells(table) != cells:
             cells, items = await self._survey()
         if await self._remove_given_up(items, state):
@@ -122,7 +125,7 @@ class DamageJob:
         """Clear the damage that loses nothing. Store and return the other items, with their cells."""
         table = self._common.table
         cells = await list_cells(table)
-        items = await find_items(self._common, cells) if cells else []
+        items = await find_listed_items(self._common, cells) if cells else []
         for item in items:
             if not item.is_needed and await _try_remove(item):
                 await delete_cells(table, [cells.pop(x) for x in item.cells if x in cells])

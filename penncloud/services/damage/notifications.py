@@ -24,7 +24,7 @@ from penncloud.services.identity.groups import find_group
 SOURCE: Final = "damage"
 DAMAGE: Final = Kind("damage", tr("Damaged files and messages"))
 # What a notification is about: the part of its key after `SOURCE`.
-_ITEM, _INCOMPLETE, _REMOVED, _REPAIRED = "item", "incomplete", "removed", "repaired"
+_ITEM, _REMOVED, _REPAIRED = "item", "removed", "repaired"
 # A notification for each item would bury the others of a user.
 _MAX_TOLD_PER_OWNER: Final = 20
 _MAX_NAMES: Final = 3
@@ -55,15 +55,6 @@ class DamageNotifications(Source):
 
 async def tell_damaged(common: Common, items: Sequence[DamagedItem]) -> None:
     """Notify the owners of items. A notification ends when its item leaves the stored list."""
-    await _tell_unreadable(common, _ITEM, items)
-
-
-async def tell_incomplete(common: Common, items: Sequence[DamagedItem]) -> None:
-    """Notify the owners of items that have lost cells in a recovery. The store does not list these."""
-    await _tell_unreadable(common, _INCOMPLETE, items)
-
-
-async def _tell_unreadable(common: Common, subject: str, items: Sequence[DamagedItem]) -> None:
     text = tr(
         "The server cannot read it. Replace or delete it, or ask the administrator to restore it."
     )
@@ -71,7 +62,7 @@ async def _tell_unreadable(common: Common, subject: str, items: Sequence[Damaged
     for item in items:
         told[item.owner] += 1
         if told[item.owner] <= _MAX_TOLD_PER_OWNER:
-            await _tell_owner(common, subject, item, tr("Damaged: {item}", item=item.name), text)
+            await _tell_owner(common, _ITEM, item, tr("Damaged: {item}", item=item.name), text)
 
 
 async def tell_removed(common: Common, item: DamagedItem) -> None:

@@ -14,8 +14,8 @@ from penncloud.services.base.consequences import Consequence, Preview
 from penncloud.services.base.damaged_items import DamagedItem
 from penncloud.services.base.declarations import Feature
 from penncloud.services.common import Common
+from penncloud.services.damage.missing import record_missing
 from penncloud.services.damage.naming import find_items
-from penncloud.services.damage.notifications import tell_incomplete
 from penncloud.services.damage.recovery import Recovery
 from penncloud.services.formats.times import utc_time
 from penncloud.store.lsm.salvage import Loss
@@ -66,11 +66,12 @@ def describe_recovery(
 async def report_incomplete(
     recovery: Recovery, common: Common, usernames: Mapping[str, str]
 ) -> list[Consequence]:
-    """Name the files and messages that lack contents, and notify their owners. `common` uses the draft."""
+    """Name the files and messages that lack contents, and record them. `common` uses the draft."""
+    if recovery.gaps:
+        await record_missing(common.table, recovery.gaps)
     items: list[DamagedItem] = []
     with suppress(PennCloudError):  # Lost records must not prevent the recovery.
         items = [each for each in await find_items(common, recovery.gaps) if each.owner]
-        await tell_incomplete(common, items)
     named = {cell for item in items for cell in item.cells}
     names = {f"{usernames.get(x.owner, x.owner)}: {translate(x.name)}" for x in items}
     names |= {gap.needed_by for cell, gap in recovery.gaps.items() if cell not in named}

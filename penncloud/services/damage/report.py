@@ -1,22 +1,23 @@
 """The stored list of damaged items, and of those that were repaired or removed lately.
 
-The store knows which cells are damaged. This row only saves the search for their items, and remembers what
-has been tried.
+The store knows which cells are damaged. This row saves the search for their items, remembers what has
+been tried, and has the contents that are `missing`.
 """
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Iterable
 from typing import Final, Literal
 
+import msgspec
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import tr
 from penncloud.platform.stored import Stored
 from penncloud.services.base.damaged_items import CellVersion, DamagedItem
 from penncloud.services.base.jobs.queue import JobKind
-from penncloud.services.base.records import AccountKey, RowKind, worded_json_of
-from penncloud.services.damage.cells import digest_of
+from penncloud.services.base.records import AccountKey, RowKind, json_of, worded_json_of
 from penncloud.store.table import Table
 
 FOLLOW_DAMAGE: Final = JobKind(
@@ -48,6 +49,11 @@ class KnownItem(Stored, frozen=True):
             sources=tuple(item.sources),
             found_at=found_at,
         )
+
+
+class MissingCell(Stored, frozen=True):
+    row: bytes
+    column: bytes
 
 
 class State(Stored, frozen=True):
@@ -89,12 +95,19 @@ DAMAGE_ROW: Final = RowKind("damage", "The items with values that no replica can
 ITEMS: Final = DAMAGE_ROW.columns(
     "item/KEY", worded_json_of(KnownItem), "an item, by a digest of its owner and its first cell"
 )
+MISSING: Final = DAMAGE_ROW.columns(
+    "missing/KEY", json_of(MissingCell), "an absent cell with content, by a digest of its name"
+)
 STATE: Final = DAMAGE_ROW.column("state", worded_json_of(State), "the attempts to repair them")
 CLEARED: Final = DAMAGE_ROW.column(
     "cleared",
     worded_json_of(ClearedItems),
     "the items that were repaired or removed in the last week",
 )
+
+
+def digest_of(value: object) -> str:
+    return hashlib.sha256(msgspec.msgpack.encode(value)).hexdigest()[:32]
 
 
 def key_of(item: DamagedItem) -> str:

@@ -11,6 +11,8 @@ from twisted.internet.defer import succeed
 from penncloud.platform.disks.lockfile import DirectoryLock
 from penncloud.platform.disks.real_disk import RealDisk
 from penncloud.platform.stored import decode_json
+from penncloud.services.cloud import Cloud
+from penncloud.services.damage.feature import DamageFeature
 from penncloud.services.files.tree.entries import ROOT
 from penncloud.services.identity.accounts import Account
 from penncloud.store.lsm.engine import Engine
@@ -19,6 +21,7 @@ from penncloud.store.lsm.options import EngineOptions
 from penncloud.store.lsm.salvage import Salvage
 from tests.cli.backups.offline import DiskClock
 from tests.cli.exporting.case import ExportCase, tree_of
+from tests.harness.memory_table import MemoryTable
 from tests.processes.ports import free_base_port, port_options
 
 
@@ -45,6 +48,12 @@ class RecoverTests(ExportCase):
     def cells(self):
         with closing(Salvage(RealDisk(str(self.storage), None))) as salvage:
             return {(cell.row, cell.col): cell.value for cell in salvage.cells()}
+
+    def recovered_table(self):
+        table = MemoryTable()
+        for (row, column), value in self.cells().items():
+            self.world.run(table.put(row, column, value))
+        return table
 
     def is_disabled(self, name):
         return decode_json(self.cells()[b"user/" + name, b"account"], Account).disabled
@@ -86,7 +95,7 @@ class RecoverTests(ExportCase):
         self.assertIn("with the losses above", self.recover(0, "--yes"))
         self.assertIn("are intact", self.recover(0))
 
-    def test_owner_is_told_the_path_of_an_incomplete_file(self):
+    def test_incomplete_file_is_named_with_its_path_also_by_the_recovered_cloud(self):
         home = self.world.cloud.files.home("leavy")
         folder = self.world.run(home.create_folder(ROOT, "Photos"))
         photo = random.Random(5).randbytes(20_000)
@@ -97,8 +106,13 @@ class RecoverTests(ExportCase):
         self.create()
         self.damage(self.storage / "lsm/tables", photo[5000:5020])
         self.assertIn("leavy: the file “Photos/a.jpg”", self.recover(0, "--yes"))
-        stored = [x for (row, _), x in self.cells().items() if row == b"notifications/leavy"]
-        self.assertIn("Damaged: the file “Photos/a.jpg”".encode(), b"".join(stored))
+        table = self.recovered_table()
+        cloud = Cloud(table, self.world.environment, self.world.cloud.cluster)
+        self.world.run(cloud.feature(DamageFeature).job.run(""))
+        [finding] = self.world.run(cloud.feature(DamageFeature).findings())
+        self.assertEqual(finding.details, ("leavy: the file “Photos/a.jpg”",))
+        news = self.world.run(cloud.notifications.news("leavy")).notifications
+        self.assertIn("Damaged: the file “Photos/a.jpg”", [x.translated_title for x in news])
 
     def test_lost_write_closes_access(self):
         self.create()

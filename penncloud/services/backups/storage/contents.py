@@ -44,11 +44,12 @@ _ID: Final = re.compile(rb"[0-9a-f]{32,}")
 class Gap:
     """A piece of file or message content that is absent from a backup, or has the wrong size.
 
-    `needed_by` describes the file or message.
+    `needed_by` describes the file or message. Without `is_content`, it is any other cell that was damaged.
     """
 
     needed_by: str
     is_absent: bool = True
+    is_content: bool = True
 
 
 class ContentsMissing(PennCloudError):
@@ -70,7 +71,8 @@ def describe_gaps(gaps: dict[CellName, Gap], limit: int = _MAX_LISTED) -> str:
 
 def with_lacking(gaps: dict[CellName, Gap], lacking: Iterable[CellName]) -> dict[CellName, Gap]:
     """Add the cells that a backup lacks to its gaps. Chunks matter only if they are gaps already."""
-    others = {name: Gap(_describe(*name)) for name in lacking if not name[0].startswith(BLOB_ROWS)}
+    names = (name for name in lacking if not name[0].startswith(BLOB_ROWS))
+    others = {name: Gap(_describe(*name), is_content=False) for name in names}
     return others | gaps
 
 

@@ -23,6 +23,7 @@ from typing import Any, Final, TypeAlias, TypeVar
 
 from attrs import define, field
 from msgspec.structs import replace
+from twisted.internet.defer import succeed
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
@@ -130,13 +131,15 @@ async def create_backup(
     domains: tuple[str, ...] = (),
     is_private: bool = False,
     progress: ShowProgress = no_progress,
+    note_missing: Callable[[dict[CellName, Gap]], Awaitable[None]] = lambda _: succeed(None),
 ) -> Manifest:
     """Write a backup of a snapshot and return its manifest. `report` receives messages about the progress.
 
     `take_snapshot` returns a later snapshot, which is needed if contents are missing in the first. With
     `is_full`, nothing is shared with earlier backups. `configuration` is saved only with a key, and `plan`
-    only with its own. Raises ContentsMissing unless `allow_missing` or the contents are damaged,
-    SnapshotLost, and the errors of `Files`. Then there is no new backup, but the next call continues.
+    only with its own. `note_missing` gets the contents that the store does not have, even if there are none.
+    Raises ContentsMissing unless `allow_missing` or the contents are damaged, the errors of `Snapshot`, and
+    those of `Files`. Then there is no new backup, but the next call continues.
     """
     trusts_versions, may_resume = True, True
     while True:
@@ -190,7 +193,9 @@ async def create_backup(
     try:
         if take_snapshot is not None:
             gaps = await backup.close_gaps(gaps, take_snapshot)
-        if gaps.keys() - backup.damaged and not allow_missing:
+        missing = {name: gap for name, gap in gaps.items() if name not in backup.damaged}
+        await note_missing(missing)
+        if missing and not allow_missing:
             raise ContentsMissing(
                 gaps, "No backup was made. To back up everything else, use --allow-missing."
             )

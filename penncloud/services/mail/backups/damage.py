@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from functools import partial
 
 from attrs import evolve, frozen
@@ -51,12 +51,25 @@ class MessageFinder(ItemFinder):
                 await self._add_entry(search, owner, folder_id, uid, [cell])
         for message_id, cells in search.rows_of(BODY_ROWS):
             await self._add_body(search, message_id, cells)
+        if unreferenced := dict(search.rows_of(BODY_ROWS)):
+            await self._add_by_entries(search, unreferenced)
         async for message_id in self._large_bodies(search):
             with skipping_lost():
                 body = await BODY_ROWS.open(self._common.table, message_id).get(BODY)
                 chunks = await search.chunks_of(body.blob) if body and body.blob else []
                 if not search.unclaimed.isdisjoint(chunks):
                     await self._add_body(search, message_id, chunks)
+
+    async def _add_by_entries(
+        self, search: ItemSearch, bodies: Mapping[str, Sequence[CellName]]
+    ) -> None:
+        """Search all mailboxes for bodies whose references are lost with their row."""
+        async for owner in search.all_owners():
+            with skipping_lost():
+                async for message in scan_readable(self._mailbox(owner).row, MESSAGES):
+                    _, entry = message.value
+                    if entry.id in bodies:
+                        await self._add_entry(search, owner, *message.key, bodies[entry.id])
 
     async def _large_bodies(self, search: ItemSearch) -> AsyncIterator[str]:
         """Yield the ids of the bodies that may be blobs, as long as chunks are not claimed."""
