@@ -23,8 +23,8 @@ from penncloud.platform.config import Cluster, parse_address
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.client import RpcClient
-from penncloud.rpc.errors import Disconnected, RpcError
-from penncloud.store.damage import DAMAGED, DamagedCell
+from penncloud.rpc.errors import CallFailed, Disconnected, RpcError
+from penncloud.store.damage import DAMAGED, NO_COPY, DamagedCell
 from penncloud.store.lsm.cleared import Cleared
 from penncloud.store.lsm.history import History
 from penncloud.store.placement.tablets import HASH_SPACE, TabletMap
@@ -67,6 +67,13 @@ class SnapshotLost(PennCloudError):
     retryable = True
 
 
+class SnapshotDamaged(PennCloudError):
+    """A part of a tablet's only replica cannot be read. A new snapshot would fail in the same way.
+
+    It is no `StorageFailed`, which callers skip: nothing tells which cells and deletions are in that part.
+    """
+
+
 class CellDeleted(PennCloudError):
     """The cell has been deleted since the snapshot was taken."""
 
@@ -101,7 +108,7 @@ class TabletSnapshot:
 
 
 class Snapshot(Protocol):
-    """A consistent snapshot of the whole store. Reading it raises SnapshotLost.
+    """A consistent snapshot of the whole store. Reading it raises SnapshotLost and SnapshotDamaged.
 
     Pages have a cell whose value no replica can read as `SnapshotCell.damaged`, with an empty value.
     """
@@ -307,6 +314,12 @@ class ClusterSnapshot:
         try:
             return await self._call(tablet.server, call, SnapshotPage, _READ_TIMEOUT_S)
         except RpcError as error:
+            # With a copy, another replica takes over, and a new snapshot is read there.
+            if isinstance(error, CallFailed) and error.text.startswith(NO_COPY):
+                raise SnapshotDamaged(
+                    f"{tablet.server}: {error.text}."
+                    " On a single machine, stop the cloud and run `penncloud recover`"
+                ) from error
             raise SnapshotLost(f"tablet {tablet.id} at {tablet.server}: {error}") from error
 
     async def close(self) -> None:

@@ -14,9 +14,9 @@ from twisted.logger import Logger
 
 from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.protocol import Calls, RpcProtocol
-from penncloud.store.damage import DAMAGED
+from penncloud.store.damage import DAMAGED, NO_COPY
 from penncloud.store.lsm.engine import Engine
-from penncloud.store.lsm.errors import NoSuchTablet
+from penncloud.store.lsm.errors import NoSuchTablet, TabletDamaged
 from penncloud.store.lsm.memtable import StoredCell
 from penncloud.store.lsm.snapshot import Snapshot
 from penncloud.store.lsm.values import DamagedValue, NotCached, ValueDamaged
@@ -81,6 +81,7 @@ class BackupServer:
         give_way: Callable[[], Awaitable[None]],
         *,
         settle: Callable[[DamagedValue], Awaitable[bool]] = lambda _value: succeed(False),
+        is_only_replica: Callable[[int], bool] = lambda _tablet: False,
     ) -> None:
         """Set up the handlers.
 
@@ -93,6 +94,7 @@ class BackupServer:
         self._find_tablets = find_tablets
         self._give_way = give_way
         self._settle = settle
+        self._is_only_replica = is_only_replica
         # Number of the latest hold, and its end if it is active.
         self._hold = 0
         self._hold_expiry: Any = None
@@ -198,6 +200,9 @@ class BackupServer:
                 return await self._execute(execute, call)
             except ValueDamaged as error:
                 value = error.value
+            except TabletDamaged as error:
+                prefix = NO_COPY if self._is_only_replica(call.tablet) else ""
+                raise CallFailed(DAMAGED, f"{prefix}{error}") from error
             if not await self._settle(value):
                 break
         if not call.reports_damage:

@@ -166,6 +166,7 @@ class StorageNode:
             self._find_led_tablets,
             environment.give_way,
             settle=self._repair.settle,
+            is_only_replica=self._is_only_replica,
         )
         self._connections = KeyValueFactory(
             clock, self._router, role.pipeline_depth, slow_s=role.slow_s
@@ -354,6 +355,11 @@ class StorageNode:
         self._replicas.configure(self._assignment.latest)
         self._router.assignment_changed()
         self._purger.assignment_changed()
+
+    def _is_only_replica(self, tablet: int) -> bool:
+        assert self._assignment is not None
+        assigned = self._assignment.latest.tablets
+        return any(each.id == tablet and len(each.members) == 1 for each in assigned)
 
     def _find_led_tablets(self) -> list[HeldTablet]:
         """Return the tablets of which this server is surely primary."""

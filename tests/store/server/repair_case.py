@@ -97,25 +97,24 @@ class RepairCase(SynchronousTestCase):
 
     def back_up(self):
         """Return the cells of a snapshot, with the damage in place of a value."""
+        return self.wait(self.read_snapshot())
 
-        async def read():
-            environment, cluster = self.access.environment, self.cluster.configuration
-            snapshot = await ClusterSnapshot.take(environment, cluster, self.table)
-            [tablet] = snapshot.tablets
-            found = {}
-            async for page in snapshot.cells(tablet, MAX_VALUE_BYTES):
-                found |= {cell.col: cell.damaged or cell.value for cell in page}
-            for col, expected in found.items():
-                self.assertEqual(await snapshot.version(tablet, ROW, col), self.versions[col])
-                try:
-                    value = await snapshot.value(tablet, ROW, col)
-                except CellDamaged as error:
-                    value = error.cell
-                self.assertTrue(value == expected)
-            await snapshot.close()
-            return found
-
-        return self.wait(read())
+    async def read_snapshot(self):
+        environment, cluster = self.access.environment, self.cluster.configuration
+        snapshot = await ClusterSnapshot.take(environment, cluster, self.table)
+        [tablet] = snapshot.tablets
+        found = {}
+        async for page in snapshot.cells(tablet, MAX_VALUE_BYTES):
+            found |= {cell.col: cell.damaged or cell.value for cell in page}
+        for col, expected in found.items():
+            self.assertEqual(await snapshot.version(tablet, ROW, col), self.versions[col])
+            try:
+                value = await snapshot.value(tablet, ROW, col)
+            except CellDamaged as error:
+                value = error.cell
+            self.assertTrue(value == expected)
+        await snapshot.close()
+        return found
 
     def fail_reads(self, host, seconds):
         end = self.access.environment.reactor.seconds() + seconds

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import random
 
+from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.protocol import Calls
 from penncloud.store.client.purge import purge_store
+from penncloud.store.client.snapshot import SnapshotLost
 from penncloud.store.lsm.damaged_values import PATH
 from penncloud.store.server.repair import FIRST_PAUSE_S, ValueRepair
-from penncloud.store.table import Conflict, DeleteCell, IfVersion
+from penncloud.store.table import Conflict, DeleteCell, IfVersion, StorageFailed
 from tests.harness.memory_disk import Decay, Fault
 from tests.store.server.repair_case import COLS, ROW, SIZE, VALUES, RepairCase
 
@@ -120,6 +122,35 @@ class SingleMachineTests(RepairCase):
         lost = {cell.col: cell for cell in self.wait(self.table.list_damage()).cells}
         self.assertEqual(list(lost), [COLS[0], COLS[5]])
         self.assertTrue(saved == VALUES | lost)
+
+
+class DamagedBlockTests(RepairCase):
+    """A block of the primary's table is damaged, and no read has found that yet."""
+
+    def damage_block(self, storages):
+        self.begin(storages, is_flushed=False)
+        small = random.Random(0).randbytes(2000)
+        self.versions[b"small"] = self.wait(self.table.put(ROW, b"small", small))
+        self.world.run(1)
+        self.wait(self.primary.node.engine.checkpoint(self.tablet))
+        [path] = [each for each in self.primary.disk.files_with(small) if each.endswith(".table")]
+        self.primary.disk.damage(path, Decay.FLIP, self.primary.disk.read(path).index(small) + 9)
+        return path
+
+    def test_a_backup_of_a_single_machine_names_the_file_and_the_command(self):
+        path = self.damage_block(1)
+        error = self.failureResultOf(self.start(self.read_snapshot()), PennCloudError).value
+        self.assertNotIsInstance(
+            error, SnapshotLost | StorageFailed
+        )  # Those are tried again or skipped.
+        self.assertFalse(error.retryable)
+        self.assertRegex(str(error), f"is damaged: {path}: .* run `penncloud recover`")
+
+    def test_with_replicas_the_next_snapshot_is_complete(self):
+        self.damage_block(3)
+        self.failureResultOf(self.start(self.read_snapshot()), SnapshotLost)
+        self.world.run(20)
+        self.assertEqual(sorted(self.back_up()), [*COLS, b"small"])
 
 
 class ReplicaTests(RepairCase):
