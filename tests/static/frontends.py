@@ -21,6 +21,8 @@ from types import ModuleType
 from penncloud.platform.process import loading_code
 
 _REACTOR = "twisted.internet.reactor"
+# Not every build of Python has `os.pidfd_open`, so the end of the command is polled for.
+_POLL_S = 0.1
 
 
 def _import_without_reactor() -> None:
@@ -49,12 +51,13 @@ def main() -> int:
         listener.listen()
         variables = os.environ | {"PENNCLOUD_FRONTENDS": listener.getsockname()}
         command = subprocess.Popen(sys.argv[1:], env=variables)
-        ended = os.pidfd_open(command.pid)
-        while ended not in select.select([listener, ended], [], [])[0]:
+        while command.poll() is None:
+            if not select.select([listener], [], [], _POLL_S)[0]:
+                continue
             with listener.accept()[0] as connection:
                 if os.fork() == 0:
                     _become_frontend(connection)
-        return command.wait()
+        return command.returncode
 
 
 if __name__ == "__main__":
