@@ -7,11 +7,12 @@ const RETRY_MS = 10_000;
 // Only a browser that has begun one asks for them, until their outcome is dismissed.
 const FLAG = `transfers/${userName}`;
 
-const panel = document.querySelector("[data-transfers]");
-const list = panel.querySelector("div");
-const dismiss = panel.querySelector("button");
+const panel = /** @type {HTMLElement} */ (document.querySelector("[data-transfers]"));
+const list = /** @type {HTMLElement} */ (panel.querySelector("div"));
+const dismiss = /** @type {HTMLButtonElement} */ (panel.querySelector("button"));
 let timer = 0;
 
+/** @param {number} delayMs */
 function pollIn(delayMs) {
   clearTimeout(timer);
   timer = setTimeout(() => poll().catch((error) => error.retryable && pollIn(RETRY_MS)), delayMs);
