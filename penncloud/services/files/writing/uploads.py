@@ -344,7 +344,7 @@ class Uploads:
         self, file: NewFile, replaced: Entry, content: BlobRef, uploaded: NewBlob
     ) -> bool:
         """Return whether an upload has the bytes that its file has already. Editors compare their own."""
-        if file.is_typed or file.guards_version or not content.size:
+        if file.is_typed or file.guards_version:
             return False
         return await self._tree.blobs.is_equal(replaced.blob, content, uploaded.content)
 
