@@ -111,6 +111,10 @@ class UnchangedUploadTests(TransferCase):
             self.assertEqual((self.used("ann"), run_now(self.home.versions(first))), before)
             self.check_contents()
 
+    def test_empty_file_that_is_saved_again_keeps_its_etag(self):
+        first = self.save("ann", "empty", b"")
+        self.assertEqual(self.save("ann", "empty", b"").blob, first.blob)
+
     def test_other_last_byte_adds_a_version(self):
         self.save("ann", "new", bytes(2 * CHUNK_BYTES + 1))
         file = self.save("ann", "new", bytes(2 * CHUNK_BYTES) + b"x")
@@ -139,6 +143,22 @@ class LimitTests(TransferCase):
         with self.before_write(4, lambda: self.set_quota("bob", 6000)):
             self.assertRaises(QuotaExceeded, self.move, "bob", "work/plans", "plans")
         self.check_nothing_is_left()
+
+    def test_refused_copy_gives_its_quota_back_within_seconds(self):
+        def take_the_name():
+            return self.save("bob", "plans", b"x")
+
+        for _, copied in self.at_each_write(
+            take_the_name, lambda: self.copy("bob", "work/plans", "plans")
+        ):
+            self.run_jobs(after_s=10)
+            self.assertEqual(self.used("bob"), 1 if isinstance(copied, FilesError) else 10_001)
+
+    def test_erased_original_gives_its_quota_back_within_seconds(self):
+        self.copy("bob", "work/plans", "mine")
+        self.move("bob", "mine", "work/returned")
+        self.run_jobs(after_s=10)
+        self.assertEqual(self.used("bob"), 0)
 
     def test_depth(self):
         folder_id = ROOT

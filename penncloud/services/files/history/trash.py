@@ -401,6 +401,9 @@ class Trash(Generic[Checked]):
             if len(trashed) > 1:
                 for each in trashed:
                     await self._delete([each])
+        else:
+            if any(each.entry.is_folder for each in trashed):
+                await self._tree.clean_up_soon()
 
     def _deletion_operations(self, trashed: TrashedEntry) -> list[SubOperation]:
         column = TRASHED[trashed.id]

@@ -306,6 +306,7 @@ class TransferRun:
     async def _fail(self, error: PennCloudError) -> PennCloudError:
         problem = as_sentence(message_of(error))
         await self._write([detach(self._transfer.stage_id)], state="failed", problem=problem)
+        await self._target.clean_up_soon()
         return error
 
     # -- making the copy visible -------------------------------------------------------------------------

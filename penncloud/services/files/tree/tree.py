@@ -8,6 +8,7 @@ owner shares. The cell `tree` changes when folders move or are deleted, so write
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, AsyncIterator, Collection, Iterable, Sequence
+from contextlib import suppress
 from typing import Final, Generic, NamedTuple
 
 from attrs import define, field, frozen
@@ -76,12 +77,16 @@ from penncloud.services.identity.grants import Grants
 from penncloud.services.identity.quotas import Quotas
 from penncloud.store.table import (
     MutationResult,
+    StorageFailed,
     SubOperation,
     Table,
+    Unavailable,
 )
 
 # "report (100).pdf" is the last name that is tried.
 _MAX_NUMBER: Final = 100
+# Folders that are deleted within this time share a cleanup.
+_SOON_S: Final = 2.0
 MAX_HISTORY_BYTES: Final = 4 * 1024 * 1024
 
 
@@ -492,6 +497,12 @@ class Tree(Generic[Checked]):
         """Request full-text indexing of the latest changes, which otherwise waits for the cleanup."""
         if self.storage.common.cluster.search_file_contents:
             await self.storage.common.jobs.report_change(INDEXING, self.user)
+
+    async def clean_up_soon(self) -> None:
+        """Request an early cleanup, because a permanently deleted folder counts in the quota until then."""
+        # Deleting has to work while the disks are full, and the usual cleanup still follows.
+        with suppress(Unavailable, StorageFailed):
+            await self.storage.common.jobs.schedule_within(CLEANUP, self.user, _SOON_S)
 
     async def expect_change(self) -> None:
         await self.storage.common.jobs.expect_change(CLEANUP, self.user)
