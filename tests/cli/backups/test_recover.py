@@ -11,12 +11,13 @@ from twisted.internet.defer import succeed
 from penncloud.platform.disks.lockfile import DirectoryLock
 from penncloud.platform.disks.real_disk import RealDisk
 from penncloud.platform.stored import decode_json
+from penncloud.services.base.blob_owners import BLOB_OWNER_ROWS
 from penncloud.services.cloud import Cloud
 from penncloud.services.damage.feature import DamageFeature
-from penncloud.services.files.tree.entries import ROOT
+from penncloud.services.files.tree.entries import ROOT, Item
 from penncloud.services.identity.accounts import Account
 from penncloud.store.lsm.engine import Engine
-from penncloud.store.lsm.entry import Entry, PutEffect
+from penncloud.store.lsm.entry import DeleteEffect, Entry, PutEffect
 from penncloud.store.lsm.options import EngineOptions
 from penncloud.store.lsm.salvage import Salvage
 from tests.cli.backups.offline import DiskClock
@@ -58,21 +59,22 @@ class RecoverTests(ExportCase):
     def is_disabled(self, name):
         return decode_json(self.cells()[b"user/" + name, b"account"], Account).disabled
 
-    def lose_a_write(self):
-        """Write three cells to the log, and damage the second."""
-
+    def write_to_log(self, effects):
         async def write():
             disk = RealDisk(str(self.storage), self.clock)
             options = EngineOptions(segment_bytes=65536)
             engine = Engine(disk, self.environment, options, CollectorRegistry())
             [found] = await engine.open()
-            for number in (1, 2, 3):
-                put = PutEffect(b"row", b"%d" % number, b"write %d" % number)
-                await engine.append([Entry(1, found.version + number, 1, b"", 0, (put,), b"")])
+            for version, effect in enumerate(effects, found.version + 1):
+                await engine.append([Entry(1, version, 1, b"", 0, (effect,), b"")])
             await engine.close()
             await disk.close()
 
         self.clock.complete(write())
+
+    def lose_a_write(self):
+        """Write three cells to the log, and damage the second."""
+        self.write_to_log(PutEffect(b"row", b"%d" % x, b"write %d" % x) for x in (1, 2, 3))
         self.damage(self.storage / "lsm/log", b"write 2")
 
     def test_damaged_index_loses_nothing(self):
@@ -113,6 +115,26 @@ class RecoverTests(ExportCase):
         self.assertEqual(finding.details, ("leavy: the file “Photos/a.jpg”",))
         news = self.world.run(cloud.notifications.news("leavy")).notifications
         self.assertIn("Damaged: the file “Photos/a.jpg”", [x.translated_title for x in news])
+
+    def test_copy_that_has_lost_its_place_among_the_owners_outlasts_the_original(self):
+        """The loss has no row of the copy's owner, so only `repair_after_loss` can see it."""
+        run, home = self.world.run, self.world.cloud.files.home("leavy")
+        photo = self.upload("a.jpg", 500_000)
+        run(home.copy(Item(ROOT, "a.jpg"), ROOT, "copy.jpg"))
+        [owners] = filter(BLOB_OWNER_ROWS.matches, self.world.table.rows())
+        unrelated = [random.Random(number).randbytes(2000) for number in range(100)]
+        for number, value in enumerate(unrelated):  # They fill whole blocks.
+            run(self.world.table.put(b"row", b"%03d" % number, value))
+        self.back_up()
+        self.create()
+        self.write_to_log(DeleteEffect(*each) for each in self.cells() if each[0] == owners)
+        self.damage(self.storage / "lsm/tables", unrelated[50][100:120])
+        self.assertNotIn("leavy", self.recover(0, "--yes"))
+        cloud = Cloud(self.recovered_table(), self.world.environment, self.world.cloud.cluster)
+        run(cloud.files.home("leavy").delete_forever(Item(ROOT, "a.jpg")))
+        run(cloud.files.purge("leavy", is_urgent=True))
+        self.world.cloud = cloud
+        self.assertTrue(run(self.world.read("leavy", "copy.jpg")) == photo)
 
     def test_lost_write_closes_access(self):
         self.create()
