@@ -33,6 +33,7 @@ from penncloud.deploy.data_directory.cluster_file import ClusterFile
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform.config import Coordinator
 from tests import IS_MEASURED
+from tests.processes.fork_parent import open_pidfd
 from tests.processes.forked_python import start_python
 from tests.processes.ports import free_base_port, port_options
 from tests.waiting import PATIENCE_S
@@ -230,8 +231,9 @@ class RunningCluster:
 
     def kill(self, node_id: str) -> None:
         """Kill a server, and wait until its connections are closed. The agent restarts it."""
-        process = os.pidfd_open(self.pid(node_id))
-        signal.pidfd_send_signal(process, signal.SIGKILL)
+        pid = self.pid(node_id)
+        process = open_pidfd(pid)
+        os.kill(pid, signal.SIGKILL)
         poller = select.poll()
         poller.register(process, select.POLLIN)
         poller.poll(PATIENCE_S * 1000)

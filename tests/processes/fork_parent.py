@@ -31,6 +31,7 @@ from penncloud.platform.process import set_command_line
 
 _PACKAGE = os.path.abspath(f"{__file__}/../../../penncloud")
 _REACTOR = "twisted.internet.reactor"
+_SYS_PIDFD_OPEN = 434  # on all processors
 # Programs that only run in a new interpreter, and their libraries.
 _NOT_IMPORTED = (
     "penncloud.cli.__main__",
@@ -99,8 +100,16 @@ def _serve():
                 _close(replies, *running, *(each for _, each in running.values()))
                 return *json.loads(request), descriptors
             _close(*descriptors)
-            running[os.pidfd_open(pid)] = pid, replies
+            running[open_pidfd(pid)] = pid, replies
             _reply(replies, pid)
+
+
+def open_pidfd(pid):
+    """Return a descriptor that is readable once a process has ended. Portable builds lack `os.pidfd_open`."""
+    descriptor = ctypes.CDLL(None, use_errno=True).syscall(_SYS_PIDFD_OPEN, pid, 0)
+    if descriptor < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return descriptor
 
 
 def _reply(descriptor, number):
