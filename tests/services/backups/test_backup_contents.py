@@ -14,6 +14,8 @@ from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
 
 from penncloud.cli._main import run
+from penncloud.cli._progress import Progress
+from penncloud.cli.backups._restore_check import BackupCheck
 from penncloud.services.backups.storage.contents import ContentsMissing, find_gaps, verify_backup
 from penncloud.services.backups.storage.create import create_backup
 from penncloud.services.backups.storage.repository import Manifest, Repository
@@ -234,14 +236,13 @@ class BucketTests(TestCase):
             [(each["name"], each["missing"] > 0) for each in backups],
             [(first.name, True), (second.name, False)],
         )
-        code, output = self.command(
-            "restore",
-            f"--name={first.name}",
-            "--replace",
-            f"--coordinators={self.server.endpoint[7:]}",
-        )
-        self.assertEqual(code, 1, output)
-        self.assertIn("alice: file 'thesis'", output)
+        check = BackupCheck(self.repository, first, Progress(), self.cloud.environment, None)
+        with (
+            contextlib.redirect_stdout(io.StringIO()),
+            self.assertRaises(ContentsMissing) as refusal,
+        ):
+            await check.run(allow_missing=False)
+        self.assertIn("alice: file 'thesis'", str(refusal.exception))
 
     def test_directory_without_backups_is_not_verified(self) -> None:
         self.assertEqual(self.command("backup", "--verify=all")[0], 1)
