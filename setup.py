@@ -42,6 +42,17 @@ class InstallableRequirements(egg_info):
         super().run()
 
 
+def require_python() -> None:
+    """Stop on an older Python, and tell the way forward. `penncloud upgrade` of 0.8 shows this message."""
+    project = (ROOT / "pyproject.toml").read_text("utf-8")
+    needed = re.findall(r'(?m)^requires-python = ">=(.+)"', project)[0]
+    if sys.version_info < tuple(map(int, needed.split("."))):
+        raise SystemExit(
+            f"This release needs Python {needed} or newer, not {sysconfig.get_python_version()}."
+            " To upgrade a cloud, run scripts/upgrade in a clone. See docs/running/upgrade.md."
+        )
+
+
 def build_browser_libraries() -> None:
     sys.path.insert(0, str(ROOT / "scripts/installing"))
     import browser_libraries
@@ -57,5 +68,6 @@ def build_browser_libraries() -> None:
     browser_libraries.build()
 
 
+require_python()
 build_browser_libraries()
 setup(cmdclass={"egg_info": InstallableRequirements}, data_files=data_files())

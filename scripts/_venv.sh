@@ -28,30 +28,33 @@ conda_install() {
 
 # Prints the interpreter for .venv: $PYTHON if it is set, otherwise the tested version or a later one.
 # Distributions optimize their builds, so theirs comes first: a default build of pyenv is a third slower.
+# It prints the real path, because the servers' user may be unable to follow a shim or link.
 find_python() {
     local candidate is_recent="import sys, venv; sys.exit(sys.version_info < (${python_version/./, }))"
     for candidate in "${PYTHON:-/usr/bin/python$python_version}" "${PYTHON:-python$python_version}" "${PYTHON:-python3}"; do
         if "$candidate" -P -c "$is_recent" 2>/dev/null; then
-            printf '%s\n' "$candidate"
+            "$candidate" -Ic 'import os, sys; print(os.path.realpath(sys._base_executable))'
             return
         fi
     done
-    say "PennCloud needs Python $python_version or newer, as ${PYTHON:-python$python_version or python3}. See docs/running/install.md."
+    say "PennCloud needs Python $python_version or newer, as ${PYTHON:-python$python_version or python3}. See docs/running/install.md#get-python."
     return 1
 }
 
 # make_venv PYTHON: creates .venv with pip.
 make_venv() {
-    "$1" -P -c 'import ensurepip' 2>/dev/null || apt_install python3-venv || true
+    # Debian and Ubuntu have ensurepip in a package of its own.
+    if [[ $1 = /usr/bin/python3* ]] && ! "$1" -P -c 'import ensurepip' 2>/dev/null; then
+        apt_install "${1##*/}-venv" || true
+    fi
     if "$1" -P -c 'import ensurepip' 2>/dev/null; then
         "$1" -P -m venv "$venv"
-    elif (cd / && python3 -c 'import pip') 2>/dev/null; then
-        # Without python3-venv, pip can still install into another environment.
+    elif "$1" -P -c 'import pip' 2>/dev/null; then
+        # Without ensurepip, pip can still install into another environment.
         "$1" -P -m venv --without-pip "$venv"
-        # This Python may be too old for -P, which keeps it from importing from the current directory.
-        (cd / && python3 -m pip --disable-pip-version-check --quiet --python "$venv/bin/python" install pip)
+        "$1" -P -m pip --disable-pip-version-check --quiet --python "$venv/bin/python" install pip
     else
-        say "python3-venv is missing: run apt install python3-venv"
+        say "$1 has neither ensurepip nor pip. If it is from Debian or Ubuntu, run apt install ${1##*/}-venv"
         return 1
     fi
 }
@@ -61,7 +64,8 @@ prepare_venv() {
     if [ "$("$venv/bin/python" -VV 2>/dev/null)" != "$("$1" -VV)" ] ||
         ! "$venv/bin/python" -P -m pip --version >/dev/null 2>&1; then
         say "creating $venv"
-        rm -rf "$venv"
+        # A cloud may be running from a release that an upgrade has installed there.
+        [ ! -d "$venv" ] || find "$venv/" -mindepth 1 -maxdepth 1 ! -name releases -exec rm -rf {} +
         make_venv "$1"
     fi
 }

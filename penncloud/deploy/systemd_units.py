@@ -17,6 +17,7 @@ from typing import Any, Final
 from attrs import frozen
 
 from penncloud.deploy.data_directory.topology import ROLES
+from penncloud.deploy.interpreter import HOMES, environment_problem
 from penncloud.platform.children import confinement
 from penncloud.platform.config import SECTIONS, Section, Smtp, cluster_section, section
 from penncloud.platform.disks.disk_problems import (
@@ -56,8 +57,6 @@ _DESCRIPTIONS: Final = {
     SINGLE: "servers in one process",
     MACHINE: "servers of a data directory",
 }
-# The services cannot read these directories, see `ProtectHome`.
-_HOMES: Final = tuple(map(PurePosixPath, ("/home", "/root", "/run/user")))
 # Not a port on which a server listens.
 _REMOTE_PORT_KEY: Final = "relay_port"
 # Listening on lower ports needs a capability.
@@ -222,11 +221,13 @@ def service(role: str, paths: Paths, ports: Sequence[int] = ()) -> str:
             raise ConfigurationError(
                 f"{path}: systemd units need an absolute path without spaces, quotes, \\, % and $"
             )
-        if any(path.is_relative_to(home) for home in _HOMES):
+        if any(path.is_relative_to(home) for home in HOMES):
             raise ConfigurationError(
                 f"{path}: systemd services cannot read home directories; install PennCloud in /opt/penncloud,"
                 " and keep its data in /var/lib/penncloud"
             )
+    if problem := environment_problem(Path(paths.bin)):
+        raise ConfigurationError(problem)
     disks = [] if paths.disk is None else [paths.disk]
     lines = [
         "[Unit]",

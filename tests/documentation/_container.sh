@@ -15,18 +15,29 @@ ip link set lo up
 echo "127.0.0.1 localhost cloud.example.org $(hostname)" >/etc/hosts
 echo "nameserver 127.0.0.1" >/etc/resolv.conf
 
+# The Python of the tests comes first, for the scripts and on the PATH.
+python=$(readlink /opt/interpreter)
+required=python$(</opt/checkout/.python-version)
+# With a link, a virtual environment would look for the standard library where Python was installed.
+printf '#!/bin/sh\nexec %s "$@"\n' $python >/run/python
+for each in /usr/bin/$required /usr/local/bin/{python,python3,$required}; do install /run/python $each; done
+find /opt/python/lib -maxdepth 1 -name 'libpython3*.so*' -exec ln -sf -t /usr/local/lib {} +
+ldconfig
+library=$($python -Ic 'import sysconfig; print(sysconfig.get_path("stdlib"))')
+install -D -m 644 /opt/checkout/tests/documentation/_sitecustomize.py /run/site/sitecustomize.py
+
 # pip has no network access. Instead, every Python environment sees the packages that the tests use.
 mkdir /opt/dependencies
 ln -s /opt/packages/* /opt/dependencies
 rm -f /opt/dependencies/{*penncloud*,pip,pip-*}
 cp /opt/checkout/tests/documentation/_ensurepip.py /opt/dependencies/ensurepip.py
-tee /etc/python3.*/sitecustomize.py </opt/checkout/tests/documentation/_sitecustomize.py >/dev/null
+mount -t overlay overlay -o "lowerdir=/run/site:$library" "$library"
 printf '[global]\nno-index = yes\nno-build-isolation = no\n' >/etc/pip.conf # "no" turns the isolation off
 
 mkdir ~/penncloud
 cd ~/penncloud
 cp -a /opt/checkout/{bench,docs,etc,penncloud,scripts,static,tests,twisted} .
-cp -a /opt/checkout/{LICENSE,MANIFEST.in,README.md,package.json,package-lock.json,pyproject.toml,setup.py} .
+cp -a /opt/checkout/{.python-version,LICENSE,MANIFEST.in,README.md,package.json,package-lock.json,pyproject.toml,setup.py} .
 
 finish() {
     local status=$? command=$BASH_COMMAND

@@ -1,6 +1,5 @@
 # The benchmarks of files and documents, in their shortest form.
 source "$(dirname "$0")/_container.sh" || exit
-ln -s /usr/bin/python3 /usr/local/bin/python
 
 python -m bench.documents --single --people 2 --seconds 1 --warm-up 0 --edits 1 --openings 1 --no-peer
 python -m bench.spreadsheets --rows 2 --openings 1 --changes 1

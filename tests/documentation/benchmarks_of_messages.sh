@@ -1,6 +1,5 @@
 # The benchmarks of mail and chat, in their shortest form.
 source "$(dirname "$0")/_container.sh" || exit
-ln -s /usr/bin/python3 /usr/local/bin/python
 
 python -m bench.chat --people 2 --channels 1 --rate 2 --seconds 1 --history 10 --no-peer --one-copy --set http.workers=0
 python -m bench.mail --messages 16 --pages 80 --pause 0

@@ -1,6 +1,5 @@
 # The benchmarks with requests of all kinds, in their shortest form.
 source "$(dirname "$0")/_container.sh" || exit
-ln -s /usr/bin/python3 /usr/local/bin/python
 
 python -m bench.everyday --against none --only poll --requests 1 --rounds 1 --settle 0
 python -m bench.fairness --items 20 --single

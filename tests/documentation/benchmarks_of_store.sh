@@ -1,6 +1,5 @@
 # The benchmarks of the store and of idle servers, in their shortest form.
 source "$(dirname "$0")/_container.sh" || exit
-ln -s /usr/bin/python3 /usr/local/bin/python
 
 python -m bench.engine --cells 1000 --runs 1 --stores ours,sqlite3
 python -m bench.idle --tablets 1 --seconds 0.1 --settle 0 --set http.workers=0

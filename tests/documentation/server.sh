@@ -7,7 +7,20 @@ without_dns() { "$@" | grep 'The cloud is at https://cloud.example.org/'; }
 # This name server knows no names.
 python3 -m twisted --log-level=error dns --hosts-file=/dev/null &
 
-python3 -m venv /opt/penncloud
+# The services could not run a Python in a home directory.
+mkdir ~/python
+mount --rbind /opt/python ~/python
+private=~/python/bin/$(basename $python)
+if PYTHON=$private scripts/install 2>~/output; then false; fi
+grep 'no access to /root' ~/output
+[ ! -e /opt/penncloud ]
+$private -m venv /opt/penncloud
+/opt/penncloud/bin/pip install -c penncloud/constraints.txt .
+/opt/penncloud/bin/penncloud setup example.org 2>&1 | grep 'no access to /root'
+[ ! -e /var/lib/penncloud ]
+rm -rf build /opt/penncloud
+
+python3.14 -m venv /opt/penncloud
 /opt/penncloud/bin/pip install -c penncloud/constraints.txt .
 ln -s /opt/penncloud/bin/penncloud /usr/local/bin/
 /opt/penncloud/bin/pip install -c penncloud/constraints.txt 'psycopg[binary]'

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import re
 import shutil
-import sys
 from pathlib import Path
 
 from twisted.python.reflect import namedAny
@@ -225,7 +224,7 @@ NOT_EXECUTED = {
     r"python -m bench\.offline( .*)?": "needs some minutes to store its contacts and messages",
     r"python -m bench\.spam .*|npm pack .*": "needs a corpus of messages from the network",
     r"python -m bench\.mail(_peer|_search)? .*(--corpus|--peer) .*": "needs that corpus, and Xapian",
-    r"apt install .*": "needs the network",
+    r"apt install .*|micromamba create .*|ln -s \S+/python3\.14 \S+": "needs the network",
     r"scripts/lock( .*)?|npm (outdated|install .*)": "needs the network, and changes the locks",
     r"pip install -c \S+ -e '\.\[bench\]'": "needs the network, because no test uses these packages",
     r"scripts/test( .*)?|scripts/interop( \w+)?|\.ci/run( .*)?": "runs these tests",
@@ -297,8 +296,6 @@ class ScriptTests(SynchronousTestCase):
         """
         if missing := missing_requirement():
             raise SkipTest(missing)
-        if not Path(f"/etc/python3.{sys.version_info.minor}/sitecustomize.py").exists():
-            raise SkipTest("requires the Python version of Debian or Ubuntu")
         for program in ("ip", *programs):
             if shutil.which(program) is None:
                 raise SkipTest(f"{program} is not installed")

@@ -10,7 +10,6 @@ import smtplib
 import socket
 import ssl
 import subprocess
-import sys
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
@@ -54,8 +53,6 @@ class ThreeMachinesTests(SynchronousTestCase):
     def setUp(self):
         if missing := MISSING or missing_requirement():
             raise SkipTest(missing)
-        if not Path(f"/etc/python3.{sys.version_info.minor}/sitecustomize.py").exists():
-            raise SkipTest("requires the Python version of Debian or Ubuntu")
         network = Machines(self, namespaces=True)
         places = [network.new() for _ in range(3 if IS_LONG else 2)]
         self.addresses = [each.host for each in places]

@@ -3,8 +3,6 @@
 import re
 import shlex
 import shutil
-import sys
-from pathlib import Path
 
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
@@ -68,8 +66,6 @@ class TourTests(SynchronousTestCase):
     def test_each_command_prints_what_the_page_shows(self):
         if missing := missing_requirement():
             raise SkipTest(missing)
-        if not Path(f"/etc/python3.{sys.version_info.minor}/sitecustomize.py").exists():
-            raise SkipTest("requires the Python version of Debian or Ubuntu")
         if not (shutil.which("curl") and shutil.which("ip")):
             raise SkipTest("requires curl and ip")
         page = (DOCS / "running/tour.md").read_text()

@@ -19,6 +19,7 @@ runs /opt/penncloud/bin/
 
 systemctl stop penncloud-single
 penncloud down --data /srv/second
+python3.14 -m venv --clear /opt/penncloud
 rm -rf build
 /opt/penncloud/bin/pip install -c penncloud/constraints.txt .
 penncloud install --data /var/lib/penncloud --now

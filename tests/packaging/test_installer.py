@@ -49,6 +49,7 @@ class InstallerTests(SynchronousTestCase):
         self.checkout = work / "my clöne"
         (self.checkout / "scripts").mkdir(parents=True)
         shutil.copy(ROOT / "scripts/_venv.sh", self.checkout / "scripts")
+        shutil.copy(ROOT / ".python-version", self.checkout)
         (self.checkout / "pyproject.toml").write_text(_PROJECT)
         (self.checkout / "backend.py").write_text(_BACKEND)
         (self.checkout / "penncloud").mkdir()
@@ -84,3 +85,20 @@ class InstallerTests(SynchronousTestCase):
             archive.extractall(self.site, [x for x in archive.namelist() if ".dist-info/" in x])
         self.install()
         self.assertTrue((self.site / "library/__init__.py").exists())
+
+    def test_the_real_path_of_a_python_behind_a_shim_is_used(self):
+        shim = self.checkout / "shim"
+        shim.write_text(f'#!/bin/sh\nexec "{self.venv}/bin/python" "$@"\n')
+        shim.chmod(0o755)
+        script = "source scripts/_venv.sh; find_python"
+        found = run("bash", "-c", script, cwd=self.checkout, PYTHON=str(shim))
+        self.assertEqual(found, f"{Path(sys.executable).resolve()}\n")
+
+    def test_a_new_environment_keeps_the_releases_that_upgrades_have_installed(self):
+        (self.venv / "releases/current").mkdir(parents=True)
+        (self.site / "pip").unlink()
+        script = "set -e; source scripts/_venv.sh; make_venv() { :; }; prepare_venv $0"
+        run("bash", "-c", script, sys.executable, cwd=self.checkout)
+        self.assertEqual(
+            sorted(self.venv.rglob("*")), [self.venv / "releases", self.venv / "releases/current"]
+        )

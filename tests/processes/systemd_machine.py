@@ -1,8 +1,8 @@
 """A container that runs systemd, made of namespaces and the files of this machine.
 
-Files are written to memory. /opt/penncloud/bin has `twistd` and `penncloud` of this checkout. The container
-uses the network of this machine, or none with `private_network`. Requires root and systemd, see
-`missing_requirement()`.
+Files are written to memory. /opt/penncloud/bin has `twistd` and `penncloud` of this checkout, and the link
+/opt/interpreter leads to the Python of the tests. The container uses the network of this machine, or none
+with `private_network`. Requires root and systemd, see `missing_requirement()`.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ ROOT = Path(__file__).resolve().parents[2]
 _SYSTEMD = "/lib/systemd/systemd"
 
 # $1: directory of the container. $2 to $5: those of Python, its packages, the checkout and the startup cache.
+# $6: the interpreter in the container.
 _BOOT = r"""
 set -e
 mount --make-rprivate /
@@ -47,6 +48,7 @@ mount --bind "$2" opt/python
 mount --bind "$3" opt/packages
 mount --bind "$4" opt/checkout
 mount --bind "$5" opt/startup
+ln -s "$6" opt/interpreter
 for each in run tmp dev root home; do mount -t tmpfs -o mode=755 tmpfs $each; done
 chmod 1777 tmp
 for each in null zero full random urandom tty; do
@@ -110,7 +112,7 @@ class SystemdMachine:
         with Path(f"{self._directory}.log").open("wb") as log:
             self._process = subprocess.Popen(
                 ["bash", "-c", script, "unshare", *namespaces, "bash", "-c", _BOOT, "boot"]
-                + [str(path) for path in (self._directory, base, packages, ROOT, cache)],
+                + [str(path) for path in (self._directory, base, packages, ROOT, cache, python)],
                 stdin=subprocess.DEVNULL,
                 stderr=log,
             )

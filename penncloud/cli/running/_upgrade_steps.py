@@ -131,7 +131,7 @@ def _restart_steps(observer: Observer, view: ClusterView, left: set[str]) -> lis
     own = observer.machine(view)
     machines = [each for each in by_machine(view.nodes) if each.name in left]
     machines.sort(key=lambda each: each.name != own)
-    how = advice.CONTAINER_UPGRADE if container.is_inside() else "run `penncloud upgrade SOURCE`"
+    how = advice.CONTAINER_UPGRADE if container.is_inside() else advice.MACHINE_UPGRADE
     steps = []
     if obstacle := conditions.obstacle(view, machines[0].name):
         steps.append(f"Wait until the cloud can spare {machines[0].name}. {obstacle}")

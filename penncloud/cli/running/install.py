@@ -21,6 +21,7 @@ from penncloud.deploy import systemd_units
 from penncloud.deploy.data_directory.configuration import read_topology
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.data_directory.legacy import plan_conversion
+from penncloud.deploy.interpreter import TEMPORARY
 from penncloud.deploy.systemd_units import (
     MACHINE,
     SERVICES,
@@ -110,7 +111,7 @@ def find_obstacle(layout: Layout, bin_: str) -> str:
     """Return why a new service could not run a data directory, or ""."""
     if units := enabled_units():
         return f"it already runs {units[0].name}"
-    if any(layout.root.resolve().is_relative_to(each) for each in ("/tmp", "/var/tmp")):
+    if any(layout.root.resolve().is_relative_to(each) for each in TEMPORARY):
         return "services cannot use temporary directories; keep the data in /var/lib/penncloud"
     if not Path(bin_, "penncloud").exists():
         return f"{bin_} does not have the program penncloud; see --bin"

@@ -22,6 +22,7 @@ from penncloud.cli.running._upgrade_machine import (
     with_environment,
 )
 from penncloud.cli.running._upgrade_steps import print_steps
+from penncloud.cli.running.legacy import as_if_converted, checked_conversion
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.upgrade import advice
 from penncloud.deploy.upgrade.procedure import Upgrade
@@ -109,7 +110,7 @@ def run(arguments: argparse.Namespace) -> int:
         if arguments.dry_run:
             return print_steps(arguments, source)
         assert source is not None
-        return with_environment(arguments, partial(_upgrade, arguments, source))
+        return _convert_and_upgrade(arguments, source)
     except OSError as error:
         raise UpgradeFailed(str(error)) from error
 
@@ -129,6 +130,22 @@ def _check_options(arguments: argparse.Namespace) -> None:
         if arguments.rollback or arguments.dry_run:
             raise ConfigurationError("a container cannot install a release: leave out SOURCE")
         raise ConfigurationError(f"a container needs a new image: {advice.CONTAINER_UPGRADE}")
+
+
+def _convert_and_upgrade(arguments: argparse.Namespace, source: Source) -> int:
+    """Upgrade the machine. Files of the previous release are converted first, so that we can read them."""
+    conversion = checked_conversion(arguments)
+    with as_if_converted(arguments, conversion) as given:
+
+        async def upgrade(environment: Environment) -> None:
+            if conversion.changes:
+                # An older release could not read the converted files.
+                async with connected(given, environment) as observer:
+                    await observer.require_upgradable(await observer.cloud.view())
+                report("\n".join(conversion.apply()))
+            await _upgrade(arguments, source, environment)
+
+        return with_environment(given, upgrade)
 
 
 async def _upgrade(arguments: argparse.Namespace, source: Source, environment: Environment) -> None:

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
+MACHINE_UPGRADE: Final = "run `scripts/upgrade` in a clone of the new release"
 CONTAINER_UPGRADE: Final = "update the clone on the host, and run `penncloud upgrade` there"
 CONTAINER_ROLLBACK: Final = (
     "run `penncloud upgrade --rollback` on the host, or start the previous image if you do not use"

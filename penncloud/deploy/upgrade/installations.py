@@ -4,6 +4,8 @@ FIRST/                         the one that was made by hand, such as /opt/pennc
 FIRST/bin/penncloud            after an upgrade, a link to the command of the running release
 FIRST/releases/VERSION+BUILD/  those that upgrades have made
 FIRST/releases/current         a link to the running one, which is FIRST after a rollback to it
+
+A new installation gets the Python of the command that makes it, which can be newer than that of FIRST.
 """
 
 from __future__ import annotations
@@ -24,6 +26,7 @@ from typing import Final
 from packaging.utils import canonicalize_name
 from packaging.version import InvalidVersion, Version
 
+from penncloud.deploy.interpreter import base_python, python_problem
 from penncloud.deploy.upgrade.programs import Programs, UpgradeFailed
 from penncloud.deploy.upgrade.sources import (
     Source,
@@ -128,12 +131,15 @@ class Installations:
         if not (self._first / "pyvenv.cfg").exists():
             raise ConfigurationError(f"{self._first} is no virtual environment: upgrade it by hand")
         paths = [self._first, self._first / "bin/python", *self._first.glob(self.directory.name)]
-        require_protected(paths, self._uid, "upgrade as that user, or install PennCloud as root")
+        # The Python of the first installation may have been removed since an upgrade.
+        existing = filter(Path.exists, paths)
+        require_protected(existing, self._uid, "upgrade as that user, or install PennCloud as root")
         if not os.access(self._first, os.W_OK):
             raise ConfigurationError(f"cannot write {self._first}: run this command as its owner")
 
     async def install(self, source: Source, running: Path, *, is_rollback: bool = False) -> Path:
         """Install a release beside the running one, unless that is done. Return its directory."""
+        self._check_python()
         shutil.rmtree(self._work, ignore_errors=True)
         if (free := shutil.disk_usage(self.directory).free) < _NEEDED_BYTES:
             raise UpgradeFailed(f"{self.directory} needs 1 GB, and has {free // 10**6} MB free")
@@ -152,6 +158,14 @@ class Installations:
         finally:
             shutil.rmtree(self._work, ignore_errors=True)
 
+    def _check_python(self) -> None:
+        """Raise ConfigurationError unless the servers' user can run this Python, and cannot change it."""
+        if self._uid == os.geteuid():
+            return
+        if problem := python_problem(base_python()):
+            raise ConfigurationError(problem)
+        require_protected([base_python()], self._uid, "use a Python that belongs to root")
+
     async def _build(self, source: Source) -> Wheel:
         advice = "make a copy that belongs to root, and give that"
         require_protected(_local_files(source), self._uid, advice)
@@ -168,7 +182,7 @@ class Installations:
         return read_wheel(next(self._work.glob("*.whl")))
 
     async def _create(self, directory: Path) -> Path:
-        await self._run((self._first / "bin/python").resolve(), "-Im", "venv", "--clear", directory)
+        await self._run(base_python(), "-Im", "venv", "--clear", directory)
         return directory / "bin/python"
 
     async def _fill(self, target: Path, wheel: Wheel, extras: list[str]) -> None:

@@ -54,6 +54,7 @@ class FakeMachine:
         installation = Path(program).parent.parent
         step = next((each for each in ("venv", "install", "down", "up") if each in words), "")
         if step == "venv":
+            self.python = program
             write(words[-1] / "bin/penncloud")
         elif step == "install":
             self.installed = (words[-2].read_text(), Path(words[-1]).name)

@@ -18,7 +18,7 @@ from penncloud.rpc.registration import COMPATIBILITY_FLOOR, DATA_VERSION
 from penncloud.services.backups.plan.state import Made
 from penncloud.services.base.migrations import DataVersion
 from penncloud.services.cloud import Cloud
-from tests.deploy.upgrade.wheels import write
+from tests.deploy.upgrade.wheels import make_wheel, write
 from tests.harness.memory_connector import MemoryConnector
 from tests.store.coordinator.views import THREE, view
 
@@ -127,6 +127,16 @@ class CommandTests(SynchronousTestCase):
         steps = "(?s)to UTF-8.*smtp.standby with http.smtp_standby = true.*On machine-1"
         self.assertRegex(output.getvalue(), steps)
         self.assertEqual(path.read_bytes(), content)
+
+    def test_an_upgrade_converts_old_files_only_if_the_running_release_can_read_the_result(self):
+        path = self.data / "etc/smtp-1.toml"
+        for servers, is_converted in ((10, False), (COMPATIBILITY_FLOOR, True)):
+            self.start(servers=servers, data=servers)
+            write(path, "[smtp]\nstandby = true")
+            wheel = make_wheel(self.data / "new.whl", "9")
+            # Nothing runs this machine, so the command ends after the conversion.
+            self.upgrade(str(wheel), code=3 if is_converted else 1)
+            self.assertEqual("standby" not in path.read_text(), is_converted)
 
     def test_a_container_postpones_the_finalization_unless_it_is_too_late(self):
         self.start()

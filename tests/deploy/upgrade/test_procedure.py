@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import sys
 import tempfile
 from pathlib import Path
 
@@ -11,8 +12,10 @@ from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
 from penncloud.deploy.serving import withdrawal
 from penncloud.deploy.upgrade import conditions
-from penncloud.deploy.upgrade.installations import require_protected
+from penncloud.deploy.upgrade.installations import Installations, require_protected
+from penncloud.deploy.upgrade.programs import Programs
 from penncloud.deploy.upgrade.runners import Detached
+from penncloud.deploy.upgrade.sources import Source
 from penncloud.platform.errors import ConfigurationError
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR
 from penncloud.services.base.migrations import DataVersion
@@ -28,6 +31,18 @@ class UpgradeTests(UpgradeCase):
         self.assertEqual((self.first / "bin/penncloud").resolve().parents[1], self.machine.running)
         self.assertRegex(self.audit()[0], r"upgrade machine-1 from 0.4 to 0.5\+\w{8} done")
         self.assertEqual(self.successResultOf(self.directory.read_records("")), {})
+
+    def test_the_new_release_gets_the_python_of_the_command(self):
+        self.upgrade()
+        self.assertEqual(self.machine.python, Path(sys.executable).resolve())
+
+    def test_a_python_that_the_servers_cannot_run_is_refused_before_anything_is_done(self):
+        self.patch(sys, "_base_executable", "/home/ada/python/bin/python3")
+        installations = Installations(self.first, os.geteuid() + 1, self.machine, print)
+        installing = installations.install(Source("wheel", "new.whl"), self.first)
+        failure = self.failureResultOf(installing, ConfigurationError)
+        self.assertIn("no access to /home", str(failure.value))
+        self.assertEqual(self.machine.steps, [])
 
     def test_a_checkout_keeps_its_command(self):
         write(self.first / "lib/python3/site-packages/__editable__.penncloud-0.4.pth")
@@ -234,3 +249,14 @@ class ProtectionTests(SynchronousTestCase):
         for name in ("owned", "open", "linked"):
             with self.assertRaises(ConfigurationError):
                 require_protected([root / name / "setup.py"], 4711, "")
+
+    def test_the_python_of_the_first_installation_may_be_gone(self):
+        if os.geteuid() != 0:
+            raise SkipTest("needs root")
+        first = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        write(first / "pyvenv.cfg")
+        (first / "bin").mkdir()
+        (first / "bin/python").symlink_to("removed")
+        installations = Installations(first, 4711, Programs(None), print)
+        installations.prepare()
+        self.assertTrue(installations.directory.is_dir())
