@@ -1,6 +1,7 @@
 # Functions for tests in a clean Debian 12. Source _venv.sh first.
 #
 # clean_debian [PACKAGE...] installs Debian with debootstrap in $place/root, which is deleted at exit.
+# add_python copies the Python of the scripts to its /usr/local, because Debian 12's is too old.
 # inside COMMAND... runs a command with that as its root directory.
 
 clean_debian() {
@@ -33,6 +34,16 @@ clean_debian() {
     [ -z "${PIP_INDEX_URL:-}" ] || _pip+=("PIP_INDEX_URL=$PIP_INDEX_URL")
 }
 
+add_python() {
+    local python prefix
+    python=$(find_python)
+    prefix=$("$python" -Ic 'import sys; print(sys.base_prefix)')
+    [ "$prefix" != /usr ] || { say "the system's Python cannot be copied: choose another one with PYTHON"; exit 1; }
+    tar -C "$prefix" --exclude=site-packages -c bin lib | tar -C "$place/root/usr/local" -x
+    # A Python that was built from its source needs them for the standard library.
+    inside apt-get install -y -qq libffi8 libreadline8 libsqlite3-0 libssl3 >/dev/null
+}
+
 # With chroot, programs could not create the namespaces that tests of several hosts and of systemd need.
 inside() {
     unshare --mount sh -ec '
@@ -42,5 +53,5 @@ inside() {
         mount --rbind /sys sys
         pivot_root . mnt
         umount --lazy /mnt
-        exec "$@"' - "$place/root" env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C "${_pip[@]}" "$@"
+        exec "$@"' - "$place/root" env -i PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C "${_pip[@]}" "$@"
 }

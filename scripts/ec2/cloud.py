@@ -21,8 +21,9 @@ from scripts.ec2.firewall import Firewall
 
 MACHINE_TAG: Final = "penncloud-machine"
 ROLES_TAG: Final = "penncloud-roles"
-# The AWS account of the Debian project.
-_DEBIAN: Final = "136693071363"
+# The AWS account that publishes Ubuntu, and the names of its images. Their python3 is 3.14.
+_CANONICAL: Final = "099720109477"
+_IMAGE_NAME: Final = "ubuntu/images/hvm-ssd-gp3/ubuntu-resolute-26.04-{cpu}-server-*"
 # Types with Graviton processors have a "g" after their generation, as in t4g.small.
 _ARM_TYPE: Final = re.compile(r"a1\.|[a-z]+\d+g")
 # Replacements of one machine while EC2 remembers their tokens.
@@ -60,7 +61,7 @@ class Instance(msgspec.Struct, frozen=True):
 
 
 def architecture(machine_type: str) -> str:
-    """Return Debian's name for the CPU architecture of a type."""
+    """Return Ubuntu's name for the CPU architecture of a type."""
     return "arm64" if _ARM_TYPE.match(machine_type) else "amd64"
 
 
@@ -153,9 +154,10 @@ class Cloud:
             missing = f"there is no image {self._description.image} in this region"
         else:
             cpu = architecture(machine.type)
-            filters = [{"Name": "name", "Values": [f"debian-12-{cpu}-*"]}]
-            images = self._api.call("describe_images", Owners=[_DEBIAN], Filters=filters)["Images"]
-            missing = f"no Debian 12 image for {cpu} in this region: set `image`"
+            filters = [{"Name": "name", "Values": [_IMAGE_NAME.format(cpu=cpu)]}]
+            found = self._api.call("describe_images", Owners=[_CANONICAL], Filters=filters)
+            images = found["Images"]
+            missing = f"no Ubuntu 26.04 image for {cpu} in this region: set `image`"
         if not images:
             raise ConfigurationError(missing)
         return max(images, key=lambda each: str(each["CreationDate"]))

@@ -17,7 +17,7 @@ from penncloud.deploy.systemd_units import TARGET, USER, unit_name
 from penncloud.platform.addresses import LOOPBACK
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.tls.authority import CertificateAuthority, read_issued
-from scripts.ec2 import data_versions, machine_files, renewal
+from scripts.ec2 import data_versions, interpreters, machine_files, renewal
 from scripts.ec2.api import CloudError
 from scripts.ec2.cloud import Cloud, Instance
 from scripts.ec2.description import PORTS, Description, Machine, firewall_rules
@@ -124,6 +124,11 @@ class Deployment:
         """Install and start PennCloud on all machines. Return its URL."""
         inventory = self.running_inventory()
         machines, instances = inventory.machines, inventory.instances
+        for machine in machines:
+            self.connection.wait_until_prepared(inventory.address(machine))
+        if self._check_wheel(wheel, inventory):
+            raise ConfigurationError(f"{wheel.name} is an earlier release: run `rollback` first")
+        pythons = self._choose_pythons(wheel, inventory)
         authority = self._authority
         # Clusters that an earlier release has created lack this file, and keep the default of the key.
         networks = self.secrets / "trusted-networks"
@@ -133,10 +138,6 @@ class Deployment:
         trusted = networks.read_text().split() if networks.exists() else None
         authority.extend_roots()
         authority.publish(self.issued)
-        for machine in machines:
-            self.connection.wait_until_prepared(inventory.address(machine))
-        if self._check_wheel(wheel, inventory):
-            raise ConfigurationError(f"{wheel.name} is an earlier release: run `rollback` first")
         self._record_roles(inventory)
         self._remove_lost_coordinators(inventory)
         balancers = machine_files.public_addresses("lb", machines, instances)
@@ -154,7 +155,7 @@ class Deployment:
             files = {f"{machine_files.TLS}/{path.name}": path.read_bytes() for path in paths}
             files[machine_files.CONFIGURATION] = configuration.encode()
             self.connection.write_files(instance.public_ip, files)
-            self._install(machine, instance, wheel)
+            self._install(machine, instance, wheel, pythons[machine.name])
             self._set_up_renewal(inventory, machine)
         self.wait_until_healthy(inventory)
         self.report_differences(inventory)
@@ -219,6 +220,7 @@ class Deployment:
         if self._check_wheel(wheel, inventory):
             self.roll_back(wheel)
             return
+        pythons = self._choose_pythons(wheel, inventory)
         # First, because the cluster cannot become healthy with expired certificates.
         for machine in inventory.machines:
             if renewal.trusts(self.connection, inventory.address(machine), self._authority):
@@ -231,7 +233,7 @@ class Deployment:
         self.wait_until_healthy(inventory)
         self._finalize_last_upgrade(wheel, inventory)
         for machine, instance in inventory.existing:
-            self._install(machine, instance, wheel)
+            self._install(machine, instance, wheel, pythons[machine.name])
             self.wait_until_healthy(inventory)
         self.report_differences(inventory)
 
@@ -247,6 +249,7 @@ class Deployment:
         """Install the previous release, unless the upgrade is final. `force` accepts an outage."""
         inventory = self.running_inventory()
         newer = self._check_wheel(wheel, inventory)
+        pythons = self._choose_pythons(wheel, inventory)
         version = data_versions.of_wheel(wheel).latest
         # Only machines with a coordinator can run commands, so one of them goes last.
         machines = sorted(inventory.machines, key=lambda x: (x in newer, "coordinator" in x.roles))
@@ -257,7 +260,7 @@ class Deployment:
             # Otherwise a machine with the previous release already prevents the finalization.
             if last in newer and "coordinator" in last.roles:
                 self._postpone_finalization(inventory.instances[last.name], version, force=force)
-            self._install(machine, inventory.instances[machine.name], wheel)
+            self._install(machine, inventory.instances[machine.name], wheel, pythons[machine.name])
         self.wait_until_healthy(inventory)
 
     def _postpone_finalization(self, instance: Instance, version: int, *, force: bool) -> None:
@@ -289,6 +292,10 @@ class Deployment:
                 newer.append(machine)
         data_versions.check_floor(wanted, installed)
         return newer
+
+    def _choose_pythons(self, wheel: Path, inventory: Inventory) -> dict[str, str]:
+        addresses = {each.name: inventory.address(each) for each in inventory.machines}
+        return interpreters.choose(self.connection, addresses, wheel)
 
     def status(self) -> str:
         """Return the state of the machines and the output of `penncloud status`."""
@@ -329,12 +336,12 @@ class Deployment:
             )
         self.cloud.destroy()
 
-    def _install(self, machine: Machine, instance: Instance, wheel: Path) -> None:
+    def _install(self, machine: Machine, instance: Instance, wheel: Path, python: str) -> None:
         target = f"/opt/{wheel.name}"
         address = instance.public_ip
         files = {target: wheel.read_bytes(), _SETUP: USER_DATA.read_bytes()}
         self.connection.write_files(address, files)
-        self.connection.run(address, f"bash {_SETUP} {target}")
+        self.connection.run(address, f"bash {_SETUP} {target} {python}")
         roles = ",".join((*machine.roles, "agent"))
         command = f"/opt/penncloud/bin/penncloud install --role {roles}"
         self.connection.run(address, f"{command} --config {machine_files.CONFIGURATION} --now")

@@ -76,7 +76,8 @@ class MachineGroup(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
 class Description(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     """The description file.
 
-    image: an AMI (default: the newest Debian 12).
+    ssh_user: the user for SSH (default: that of Ubuntu's or Debian's images, whichever a machine has).
+    image: an AMI with apt and Python 3.14 or newer (default: the newest Ubuntu 26.04).
     vpc: a VPC (default: the region's default VPC).
     zones: availability zones (default: all of the region).
     mode: mode of the load balancer, see `mode` in [lb] of penncloud.toml.
@@ -92,7 +93,7 @@ class Description(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     machines: list[MachineGroup]
     domain: str = "penncloud"
     ssh_from: list[str] = []
-    ssh_user: str = "admin"
+    ssh_user: str = ""
     image: str = ""
     vpc: str = ""
     zones: list[str] = []

@@ -18,6 +18,8 @@ _OPTIONS: Final = (
     "-o", "ConnectTimeout=10",
     "-o", "ServerAliveInterval=15",
 )  # fmt: skip
+# Those of Ubuntu's and Debian's images. A cluster that is older than release 0.9 can have both.
+_USUAL_USERS: Final = ("ubuntu", "admin")
 _COMMAND_TIMEOUT_S: Final = 900
 _BOOT_TIMEOUT_S: Final = 300.0
 _POLL_S: Final = 5.0
@@ -44,15 +46,33 @@ class Connection(Protocol):
 
 
 class Ssh:
-    """Uses the program `ssh` with its configuration and agent."""
+    """Uses the program `ssh` with its configuration and agent. Without `user`, it tries the usual ones."""
 
-    def __init__(self, user: str, identity: str = "") -> None:
+    def __init__(self, user: str = "", identity: str = "") -> None:
         self._user = user
+        self._found_users: dict[str, str] = {}
         self._options = [*_OPTIONS, *(["-i", identity] if identity else [])]
 
     def run(self, address: str, command: str, stdin: bytes = b"") -> str:
+        return self._run_as(self._user or self._find_user(address), address, command, stdin)
+
+    def _find_user(self, address: str) -> str:
+        if address in self._found_users:
+            return self._found_users[address]
+        failures = []
+        for user in _USUAL_USERS:
+            try:
+                self._run_as(user, address, "true")
+            except CommandFailed as error:
+                failures.append(f"as {user}: {error}")
+            else:
+                self._found_users[address] = user
+                return user
+        raise CommandFailed("\n".join(["cannot log in", *failures]))
+
+    def _run_as(self, user: str, address: str, command: str, stdin: bytes = b"") -> str:
         remote = f"sudo sh -c {shlex.quote(command)}"
-        arguments = ["ssh", *self._options, f"{self._user}@{address}", remote]
+        arguments = ["ssh", *self._options, f"{user}@{address}", remote]
         try:
             done = subprocess.run(
                 arguments, input=stdin, capture_output=True, timeout=_COMMAND_TIMEOUT_S, check=False

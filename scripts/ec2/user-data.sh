@@ -1,7 +1,7 @@
 #!/bin/bash
-# Prepares a Debian 12 machine for PennCloud. EC2 runs it at the first boot, and `deploy` and `upgrade` run it
-# again with a wheel to install. It can be repeated.
-#     user-data.sh [WHEEL]
+# Prepares a machine with Ubuntu or Debian for PennCloud. EC2 runs it at the first boot, and `deploy` and `upgrade`
+# run it again with a wheel to install, and the Python for it. It can be repeated.
+#     user-data.sh [WHEEL PYTHON]
 set -euo pipefail
 export DEBIAN_FRONTEND=noninteractive
 
@@ -19,17 +19,34 @@ if ! dpkg-query -W -f '${Status}\n' python3-venv chrony polkitd 2>/dev/null | gr
     apt_get update
     apt_get install --no-install-recommends python3-venv chrony polkitd dbus ca-certificates
 fi
-[ -x /opt/penncloud/bin/pip ] || python3 -P -m venv /opt/penncloud
 install -d -m 755 /etc/penncloud
 install -d -m 755 /etc/penncloud/tls
 
-if [ $# -gt 0 ]; then
+# install_wheel WHEEL ENVIRONMENT
+install_wheel() {
     unpacked=$(mktemp -d)
     trap 'rm -rf "$unpacked"' EXIT
-    python3 -P -m zipfile --extract "$1" "$unpacked"
+    "$2/bin/python" -P -m zipfile --extract "$1" "$unpacked"
     constraints=$unpacked/penncloud/constraints.txt
-    /opt/penncloud/bin/pip --disable-pip-version-check --quiet install --upgrade -c "$constraints" "$1"
+    "$2"/bin/pip --disable-pip-version-check --quiet install --upgrade -c "$constraints" "$1"
     # pip skips a wheel whose version is installed, even if its code is different.
-    /opt/penncloud/bin/pip --disable-pip-version-check --quiet install --force-reinstall --no-deps "$1"
+    "$2"/bin/pip --disable-pip-version-check --quiet install --force-reinstall --no-deps "$1"
+}
+
+# replace_environment WHEEL PYTHON: the servers keep their environment until the new one is complete.
+# An environment cannot be moved, so /opt/penncloud becomes a link to it.
+replace_environment() {
+    environment=/opt/penncloud-python$("$2" -Ic 'import sysconfig; print(sysconfig.get_python_version())')
+    "$2" -P -m venv --clear "$environment"
+    install_wheel "$1" "$environment"
+    sync --file-system "$environment"
+    rm -rf /opt/penncloud
+    ln -s "$environment" /opt/penncloud
+}
+
+if [ "${2:-}" = /opt/penncloud/bin/python ]; then
+    install_wheel "$1" /opt/penncloud
+elif [ $# -gt 0 ]; then
+    replace_environment "$1" "$2"
 fi
 touch /var/lib/penncloud-prepared

@@ -71,8 +71,9 @@ def healthy(nodes: Sequence[str] = NODES) -> str:
     )
 
 
-def write_wheel(path: Path, registration: str) -> None:
+def write_wheel(path: Path, registration: str, python: str = "3.14") -> None:
     with zipfile.ZipFile(path, "w") as archive:
+        archive.writestr("penncloud-1.0.dist-info/METADATA", f"Requires-Python: >={python}\n")
         archive.writestr("penncloud/rpc/registration.py", registration)
 
 
@@ -82,6 +83,7 @@ class FakeConnection:
     statuses: outputs of `penncloud status`, of which the last is repeated.
     listings: outputs of `ls`, by address.
     installed: the source of rpc/registration.py, by address.
+    pythons: the Python that suits a wheel, by address, if it is not python3.
     outputs: the output of the commands that contain a key.
     failing: a command that contains this text fails.
     """
@@ -93,6 +95,7 @@ class FakeConnection:
         self.failing = ""
         self.installed: dict[str, str] = {}
         self.listings: dict[str, str] = {}
+        self.pythons: dict[str, str] = {}
         self.outputs: dict[str, str] = {}
 
     def run(self, address: str, command: str, stdin: bytes = b"") -> str:
@@ -104,6 +107,8 @@ class FakeConnection:
                 return output
         if "registration.py" in command:
             return self.installed.get(address, "")
+        if "version_info" in command:
+            return self.pythons.get(address, "python3")
         if command.startswith("cat "):
             return self.files.get(address, {}).get(command.split()[1], b"").decode()
         if command.startswith("ls "):

@@ -126,7 +126,7 @@ class DifferenceTests(Ec2TestCase):
     @second_tier
     def test_keys_that_need_a_new_machine_are_reported(self):
         self.edit('"t3.medium"', '"t4g.medium"\ndisk_gb = 10')
-        self.launch('"admin"', '"other"\nimage = "ami-0debian12old"\nzones = ["eu-central-1b"]')
+        self.launch('"admin"', '"other"\nimage = "ami-0ubuntu26old"\nzones = ["eu-central-1b"]')
         for text in (
             "architecture",
             "cannot shrink",
@@ -140,7 +140,7 @@ class DifferenceTests(Ec2TestCase):
     def test_second_machine_with_the_same_name_is_reported(self):
         tags = [{"ResourceType": "instance", "Tags": self.before["cloud-1"]["Tags"]}]
         self.ec2.run_instances(
-            ImageId="ami-0debian12old", MinCount=1, MaxCount=1, TagSpecifications=tags
+            ImageId="ami-0ubuntu26old", MinCount=1, MaxCount=1, TagSpecifications=tags
         )
         self.assertRegex(self.deployment.plan(), "cloud-1: i-.* is a second machine")
 

@@ -54,7 +54,7 @@ class LaunchTests(Ec2TestCase):
         machines = self.machines()
         self.assertEqual(len(machines), 5)
         self.assertEqual({m["State"]["Name"] for m in machines}, {"running"})
-        self.assertEqual({m["ImageId"] for m in machines}, {"ami-0debian12new"})
+        self.assertEqual({m["ImageId"] for m in machines}, {"ami-0ubuntu26new"})
         self.assertEqual(len({m["Placement"]["AvailabilityZone"] for m in machines}), 3)
         attribute = self.ec2.describe_instance_attribute(
             InstanceId=machines[0]["InstanceId"], Attribute="userData"
@@ -218,7 +218,7 @@ class DeployTests(Ec2TestCase):
             command for at, command in self.connection.commands if at == self.public("cloud-1")
         ]
         self.assertEqual(commands[0], "prepared?")
-        self.assertIn(f"bash /opt/penncloud-setup.sh /opt/{self.wheel.name}", commands)
+        self.assertIn(f"bash /opt/penncloud-setup.sh /opt/{self.wheel.name} python3", commands)
         (install,) = [command for command in commands if " install " in command]
         self.assertIn("--role coordinator,storage,agent", install)
         self.assertIn("--now", install)
@@ -344,7 +344,7 @@ class DeployTests(Ec2TestCase):
 class DestroyTests(Ec2TestCase):
     def test_destroy(self) -> None:
         """Only the cluster's machines are terminated. The command can be repeated."""
-        (other,) = self.ec2.run_instances(ImageId="ami-0debian12old", MinCount=1, MaxCount=1)[
+        (other,) = self.ec2.run_instances(ImageId="ami-0ubuntu26old", MinCount=1, MaxCount=1)[
             "Instances"
         ]
         self.addCleanup(self.ec2.terminate_instances, InstanceIds=[other["InstanceId"]])

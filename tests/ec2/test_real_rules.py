@@ -106,7 +106,7 @@ class RealRulesTests(Ec2TestCase):
 
     def test_arm_machine_gets_an_arm_image_with_its_root_disk(self):
         self.assertEqual(
-            self.launch("count", 'type = "t4g.small"\ncount')["ImageId"], "ami-0debian12arm"
+            self.launch("count", 'type = "t4g.small"\ncount')["ImageId"], "ami-0ubuntu26arm"
         )
         ((request, _),) = self.requests.values()
         self.assertEqual(request["BlockDeviceMappings"][0]["DeviceName"], "/dev/sda1")

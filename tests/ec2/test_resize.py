@@ -102,7 +102,7 @@ class ResizeTests(Ec2TestCase):
         tags = [{"Key": "penncloud-cluster", "Value": "cloud"}, {"Key": "Name", "Value": "bastion"}]
         specifications = [{"ResourceType": "instance", "Tags": tags}]
         self.ec2.run_instances(
-            ImageId="ami-0debian12old", MinCount=1, MaxCount=1, TagSpecifications=specifications
+            ImageId="ami-0ubuntu26old", MinCount=1, MaxCount=1, TagSpecifications=specifications
         )
         self.ec2.stop_instances(InstanceIds=[self.before["cloud-5"]["InstanceId"]])
         self.resize("count = 2", "count = 1")
