@@ -9,17 +9,32 @@ on:
   workflow_dispatch:
 
 jobs:
+  python:
+    runs-on: ubuntu-latest
+    timeout-minutes: 5
+    outputs:
+      version: ${{ steps.read.outputs.version }}
+    steps:
+      - uses: actions/checkout@v7
+      - id: read
+        run: echo "version=$(cat .python-version)" >>"$GITHUB_OUTPUT"
+
   test:
+    needs: python
     runs-on: ubuntu-latest
     container:
-      image: debian:12
+      # The tests use the programs of Debian 12, for which actions/setup-python has no builds.
+      image: python:${{ needs.python.outputs.version }}-slim-bookworm
       options: --privileged # some tests create network namespaces
     timeout-minutes: 90
     steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git python3 python3-pip python3-venv
-      - uses: actions/checkout@v4
+      - run: apt-get update && apt-get install -y --no-install-recommends git libatomic1
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # Tests build earlier releases from their commits.
+      - uses: actions/setup-node@v7
+        with:
+          node-version-file: package.json
       - run: git config --global --add safe.directory '*'
       - name: First tier
         if: github.event_name == 'push' || github.event_name == 'pull_request'

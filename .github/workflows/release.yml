@@ -18,7 +18,13 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with:
+          python-version-file: .python-version
+      - uses: actions/setup-node@v7
+        with:
+          node-version-file: package.json
       - run: python3 -m pip wheel --no-deps --wheel-dir dist . && cp penncloud/constraints.txt dist
       - name: The tag names the version of the package
         if: github.event_name == 'push'
@@ -39,7 +45,7 @@ jobs:
     env:
       IMAGE: penncloud:${{ matrix.architecture }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: >-
           docker build --file Containerfile --tag "$IMAGE"
           --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" .
