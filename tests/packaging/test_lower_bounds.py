@@ -23,6 +23,7 @@ from tests.packaging.requirements import PINS, REQUIREMENTS, applying
 from tests.tiers import second_tier
 
 PHASE = "servers"
+TESTED_PYTHON = (ROOT / ".python-version").read_text().strip()
 LOCKED = {each.name: locked_versions()[each.name] for each in applying(PINS)}
 
 # Quick tests, and the libraries that the product uses in them.
@@ -88,6 +89,11 @@ class CompletenessTests(SynchronousTestCase):
     def test_every_library_has_a_test(self):
         self.assertEqual(set(" ".join(TESTS.values()).split()), set(REQUIREMENTS))
 
+    def test_every_lower_bound_is_in_the_series_of_the_locked_version(self):
+        for name, each in REQUIREMENTS.items():
+            locked = Version(locked_versions()[name])
+            self.assertEqual(lower_bound(each).release[:2], locked.release[:2], name)
+
 
 def lower_bound(requirement):
     [bound] = (each.version for each in requirement.specifier if each.operator == ">=")
@@ -121,7 +127,8 @@ def write_empty_wheel(name, directory):
 
 @second_tier
 class LowerBoundTests(SynchronousTestCase):
-    skip = None if sys.version_info < (3, 12) else "old versions lack wheels for a newer Python"
+    if sysconfig.get_python_version() != TESTED_PYTHON:
+        skip = f"only Python {TESTED_PYTHON} has wheels of all libraries"
 
     def test_the_lower_bounds_work_and_the_documented_upgrade_replaces_them(self):
         work = Path(self.enterContext(TemporaryDirectory(prefix="penncloud-packaging-")))
@@ -139,7 +146,8 @@ class LowerBoundTests(SynchronousTestCase):
         (work / "lowest.txt").write_text("".join(f"{x}=={bounds[x]}\n" for x in bounds))
         run(*install, "-c", work / "lowest.txt")
         run(python, "-P", "-c", _IMPORT_ALL)
-        self.assertIn("attrs", run(python, "-P", "-c", _OUTDATED).split())
+        older = {name for name in bounds if bounds[name] < Version(LOCKED[name])}
+        self.assertEqual(set(run(python, "-P", "-c", _OUTDATED).split()) & set(bounds), older)
 
         # The tools of the tests come from this environment, after the new one on Python's path.
         (site / "tools.pth").write_text(f"{sysconfig.get_path('purelib')}\n{ROOT}\n")
