@@ -1,17 +1,17 @@
 # PennCloud in one process. docs/running/container.md explains how to build and run it.
 
-# Debian 12 or newer, or another system with apt and Python 3.11 or newer.
-ARG BASE=debian:12-slim
+# Another image needs apt, and a python3 of this version with the module venv.
+ARG BASE=python:3.14-slim
 
 FROM ${BASE} AS system
 RUN apt-get update \
     && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends \
-        ca-certificates libcap2-bin libseccomp2 python3 \
+        ca-certificates libcap2-bin libseccomp2 \
     && apt-get clean && rm -rf /var/lib/apt/lists/*
+# The base image has no bytecode, and the cloud's user cannot write it. Each process would compile it again.
+RUN python3 -m compileall -q -x site-packages "$(python3 -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
 
 FROM system AS build
-RUN apt-get update \
-    && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends python3-venv
 COPY . /source
 RUN python3 -m venv /opt/penncloud \
     && /opt/penncloud/bin/pip install --no-cache-dir -c /source/penncloud/constraints.txt '/source[postgres]' \
@@ -23,7 +23,7 @@ ARG OFFICE=no
 RUN if [ "$OFFICE" = yes ]; then apt-get update \
     && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends \
         libreoffice-writer-nogui libreoffice-calc-nogui libreoffice-impress-nogui libreoffice-draw-nogui \
-        fonts-liberation2 fonts-crosextra-carlito fonts-crosextra-caladea \
+        fonts-liberation fonts-crosextra-carlito fonts-crosextra-caladea \
     && apt-get clean && rm -rf /var/lib/apt/lists/*; fi
 # With FLOATING_ADDRESS=yes, the image can run the service `address` of compose.yaml.
 ARG FLOATING_ADDRESS=no

@@ -45,6 +45,10 @@ class LockTests(SynchronousTestCase):
         self.assertGreater(len(commands), 8)
         self.assertEqual([x for x in commands if not re.search("constraints|--no-deps", x)], [])
 
+    def test_the_image_has_the_tested_python(self):
+        version = (ROOT / ".python-version").read_text().strip()
+        self.assertIn(f"ARG BASE=python:{version}-slim\n", (ROOT / "Containerfile").read_text())
+
     def test_libraries_whose_private_names_we_need_have_upper_bounds(self):
         for name in ("dns-lexicon", "libpff-python", "twisted", "zxcvbn"):
             self.assertIn("<", {each.operator for each in REQUIREMENTS[name].specifier}, name)

@@ -1,6 +1,7 @@
 """Hosts with a Docker daemon each, in network namespaces that lead nowhere else.
 
-The images are built once per run, on a Debian from mmdebstrap, so no registry of images is needed.
+The images are built once per run, on a Debian from mmdebstrap, so no registry of images is needed. That of
+this checkout has the Python of the tests, and those of earlier releases have Debian 12's, as they had.
 The variable PENNCLOUD_DOCKER_ROOT can name a directory that keeps them. They are then not built again.
 """
 
@@ -32,9 +33,12 @@ ADDRESS_IMAGE = f"{IMAGE}-address"
 # Nothing listens there, so the cloud keeps its self-signed certificate.
 NO_AUTHORITY = "--set=cluster.acme_url=https://127.0.0.1:9/directory"
 
-_BASE = "localhost/debian"
+# They stand in for python:3.14-slim and debian:12-slim.
+_BASE = "localhost/python"
+_PREVIOUS_BASE = "localhost/debian"
+# What the official image has for the modules of the standard library.
+_PYTHON_PACKAGES = "ca-certificates,netbase,tzdata,libffi8,libreadline8t64,libsqlite3-0"
 _ARGUMENTS = {OFFICE_IMAGE: "OFFICE=yes", ADDRESS_IMAGE: "FLOATING_ADDRESS=yes"}
-_RELEASES = {OLD_IMAGE: RELEASES["0.6"], PREVIOUS_IMAGE: PREVIOUS}
 _PROGRAMS = ("dockerd", "docker", "mmdebstrap", "dnsmasq", "curl", "iptables")
 _WITHOUT_NETWORK = ("--iptables=false", "--ip-forward=false", "--ip-masq=false", "--bridge=none")
 # The daemon shares no files with another one. $1 becomes its resolv.conf.
@@ -53,6 +57,7 @@ COPY . /source
 RUN cd /opt/penncloud/lib/python3*/site-packages && rm -r penncloud && mv /source/penncloud . \
     && cp -r /source/twisted . && cp -r /source/static /opt/penncloud/share/penncloud \
     && install /source/container/start /source/container/check-health /opt/penncloud/bin \
+    && sed -i '1s|/usr/bin/python3|/opt/penncloud/bin/python|' /opt/penncloud/bin/check-health \
     && version=$(sed -n 's/^version = "\(.*\)"/\1/p' /source/pyproject.toml) \
     && sed -i "s/^Version: .*/Version: $version/" penncloud-*/METADATA \
     && mv penncloud-*.dist-info metadata && mv metadata penncloud-$version.dist-info \
@@ -127,40 +132,71 @@ class _Daemon:
         return run("docker", *arguments, env=self.variables, **options)
 
 
-def _build_base(daemon, place):
+def _copy_python(target):
+    """Copy the Python of the tests as the official image has it: without packages and bytecode."""
+    if sys.base_prefix == "/usr":
+        raise SkipTest("the image cannot use the system's Python: choose another one with PYTHON")
+    ignore = shutil.ignore_patterns("__pycache__", "site-packages", "test")
+    for name in ("bin", "lib"):
+        shutil.copytree(Path(sys.base_prefix, name), target / name, symlinks=True, ignore=ignore)
+
+
+def _build_base(daemon, image, place):
+    if daemon.docker("images", "--quiet", image):
+        return
+    options = ["bookworm"]
+    if image == _BASE:
+        _copy_python(place / "python")
+        python = f"--customize-hook=sync-in {place}/python /usr/local"
+        options = [f"--include={_PYTHON_PACKAGES}", python, "trixie"]
     # Package mirrors may have certificates that only this machine trusts.
     trust = f"--customize-hook=upload {ssl.get_default_verify_paths().cafile} /trusted.crt"
     debian = place / "debian.tar"
-    done = run("mmdebstrap", "--variant=minbase", trust, "bookworm", debian, check=False)
+    done = run("mmdebstrap", "--variant=minbase", trust, *options, debian, check=False)
     if done.returncode:
         raise SkipTest(f"cannot install Debian for the image: {done.stderr[-300:]}")
     variables = "PIP_CERT=/trusted.crt NODE_EXTRA_CA_CERTS=/trusted.crt"
     if index := os.environ.get("PIP_INDEX_URL"):
         variables += f" PIP_INDEX_URL={index}"
-    daemon.docker("import", f"--change=ENV {variables}", debian, _BASE)
-    done = daemon.docker("run", "--rm", "--network=none", _BASE, "true", check=False)
+    daemon.docker("import", f"--change=ENV {variables}", debian, image)
+    done = daemon.docker("run", "--rm", "--network=none", image, "true", check=False)
     if done.returncode:
-        daemon.docker("rmi", _BASE)
+        daemon.docker("rmi", image)
         raise SkipTest(f"Docker cannot run containers here: {done.stderr[-300:]}")
 
 
-def _build(daemon, image, context):
+def _copy_checkout(context):
+    rules = (ROOT / ".dockerignore").read_text().splitlines()
+    names = [line[1:] for line in rules if line.startswith("!")]
+    run("cp", "-aL", "--parents", "Containerfile", ".dockerignore", *names, context, cwd=ROOT)
+
+
+def _build(stack, daemon, image):
+    if daemon.docker("images", "--quiet", image):
+        return
+    context = _directory(stack)
     options = ["--network=host", f"--tag={image}", f"--file={context}/Containerfile"]
-    if image in _RELEASES:
-        _RELEASES[image].export(context)
-        (context / "Containerfile").write_text(OFFLINE_CONTAINERFILE.format(base=IMAGE))
+    if image == OLD_IMAGE:
+        _build(stack, daemon, PREVIOUS_IMAGE)
+        RELEASES["0.6"].export(context)
+        (context / "Containerfile").write_text(OFFLINE_CONTAINERFILE.format(base=PREVIOUS_IMAGE))
         daemon.docker("build", *options, context)
         return
-    if not daemon.docker("images", "--quiet", _BASE):
-        _build_base(daemon, context)
+    if image == PREVIOUS_IMAGE:
+        base = _PREVIOUS_BASE
+        PREVIOUS.export(context)
+        lock = "penncloud/constraints.txt"
+        (context / lock).write_text(run("git", "show", f"{PREVIOUS.commit}:{lock}", cwd=ROOT))
+    else:
+        base = _BASE
+        _copy_checkout(context)
+    _build_base(daemon, base, _directory(stack))
     # With the browser libraries of the checkout, the build needs no npm.
-    rules = (ROOT / ".dockerignore").read_text().replace("static/vendor\n", "")
-    (context / ".dockerignore").write_text(rules)
-    names = [line[1:] for line in rules.splitlines() if line.startswith("!")]
-    run("cp", "-aL", "--parents", "Containerfile", *names, context, cwd=ROOT)
+    rules = context / ".dockerignore"
+    rules.write_text(rules.read_text().replace("static/vendor\n", ""))
     if image in _ARGUMENTS:
         options.append(f"--build-arg={_ARGUMENTS[image]}")
-    daemon.docker("build", *options, f"--build-arg=BASE={_BASE}", context)
+    daemon.docker("build", *options, f"--build-arg=BASE={base}", context)
 
 
 def _lock_images(stack):
@@ -176,8 +212,7 @@ def build_images(*images):
         _lock_images(stack)
         daemon = _Daemon(stack, _images_root(), _WITHOUT_NETWORK)
         for image in images:
-            if not daemon.docker("images", "--quiet", image):
-                _build(daemon, image, _directory(stack))
+            _build(stack, daemon, image)
 
 
 class DockerHost:

@@ -5,7 +5,7 @@ Run as `python -m`. Messages go to stderr. `upgrade` and `rollback` print a verd
     ready           The machine has the turn, and its users have moved. The script stops the servers and
                     kills the hook, which keeps the turn until `finish`.
     down            The cloud does not answer, so nothing was checked.
-    restore BACKUP  The older release needs this backup, which `restore` reads from stdin.
+    restore BACKUP  The older release needs this backup, which its own hook `restore` reads from stdin.
 """
 
 from __future__ import annotations
