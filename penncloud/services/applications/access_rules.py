@@ -50,13 +50,13 @@ async def _client(cell: Difference[Client | None]) -> Client | None:
             f"The back-channel logout URI of {name} has changed, and returns as in the backup. The"
             " application may miss logouts, so check the URI, and end its sessions there."
         )
-        comparison.consequences.append(Consequence("change", "application", client.id, text))
+        comparison.report(Consequence("change", "application", client.id, text))
     if client.settings.uses_directory_address != present.settings.uses_directory_address:
         text = (
             f"The email claim of {name} has changed, and returns as in the backup. Check `--email-claim`,"
             " because the application may recognize people by their addresses."
         )
-        comparison.consequences.append(Consequence("change", "application", client.id, text))
+        comparison.report(Consequence("change", "application", client.id, text))
     if client.secret_hash != present.secret_hash:
         text = f"The secret of {name} has changed, so neither works. Create a new one."
         secret_hash = _NO_SECRET
@@ -95,7 +95,7 @@ async def _later_client(cell: Difference[Client | None], client: Client) -> None
             f"The application {client.name} was added after the backup, and is removed. It is not told"
             " of logouts, so end its sessions there. If you add it again, its usernames stay reserved."
         )
-        comparison.consequences.append(Consequence("loss", "application", client.id, text))
+        comparison.report(Consequence("loss", "application", client.id, text))
 
 
 async def _former_client(cell: Difference[FormerClient | None]) -> FormerClient | None:
@@ -126,7 +126,7 @@ async def _known_user(cell: Difference[KnownUser | None]) -> KnownUser | None:
         f"{client.name} keeps its account for {user}. If you add {user} again, that user can log in there"
         " only after `penncloud app release`."
     )
-    comparison.consequences.append(Consequence("change", "application", client.id, text))
+    comparison.report(Consequence("change", "application", client.id, text))
     return KnownUser(present.subject)
 
 

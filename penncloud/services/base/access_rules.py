@@ -65,6 +65,8 @@ class Comparison:
 
     read_saved: returns any cell of the backup by row and column, or None if it is not found.
     namers: by feature, what finds the names of its shared items.
+    mentioned: the keys of the accounts that the consequences name. The methods take them as `users`, which
+        can also have groups and addresses. The owner of the cell's row is added without that.
     """
 
     saved: Table
@@ -75,8 +77,13 @@ class Comparison:
     namers: Mapping[str, ItemNamer]
     consequences: list[Consequence] = field(factory=list)
     used_choices: set[str] = field(factory=set)
+    mentioned: set[str] = field(factory=set)
 
-    def keeps_closed(self, kind: str, name: str, text: str) -> bool:
+    def report(self, consequence: Consequence, *users: str) -> None:
+        self.consequences.append(consequence)
+        self.mentioned.update(users)
+
+    def keeps_closed(self, kind: str, name: str, text: str, *users: str) -> bool:
         """Report a revocation, and return False if the administrator undoes it with `--reopen KIND:NAME`.
 
         `text` is an English sentence for the command's output and the audit log.
@@ -84,13 +91,21 @@ class Comparison:
         if chosen := self.choices.reopening(kind, name):
             self.used_choices |= chosen
             text = f"Access returns as in the backup: {kind}:{name}"
-            self.consequences.append(Consequence("change", "reopened", name, text))
+            named = (each for each in users if each == name.partition("/")[0])
+            self.report(Consequence("change", "reopened", name, text), *named)
             return False
-        self.consequences.append(Reopenable.of(kind, name, text))
+        self.report(Reopenable.of(kind, name, text), *users)
         return True
 
     def restrict(
-        self, saved: S, present: S, kind: str, name: str, texts: Mapping[str, str], **kinds: str
+        self,
+        saved: S,
+        present: S,
+        kind: str,
+        name: str,
+        texts: Mapping[str, str],
+        *users: str,
+        **kinds: str,
     ) -> S:
         """Return the `stricter` record, and report each of its changed fields with its entry in `texts`.
 
@@ -99,13 +114,13 @@ class Comparison:
         for each in strictness_of(type(saved)):
             limited = stricter(saved, present, each)
             text = texts.get(each, f"{name} keeps its present value of `{each}`.")
-            if limited != saved and self.keeps_closed(kinds.get(each, kind), name, text):
+            if limited != saved and self.keeps_closed(kinds.get(each, kind), name, text, *users):
                 saved = limited
         return saved
 
     def cannot_tell(self, kind: str, name: str, text: str) -> None:
         """Report a difference that the administrator has to check, because it may reopen access."""
-        self.consequences.append(Consequence("unknown", kind, name, text))
+        self.report(Consequence("unknown", kind, name, text))
 
 
 @define
@@ -127,9 +142,9 @@ class Difference[V]:
     counts: Counter[str] = field(factory=Counter)
     new_cells: list[PutCell] = field(factory=list)
 
-    def choose(self, closed: V | None, kind: str, name: str, text: str) -> V | None:
+    def choose(self, closed: V | None, kind: str, name: str, text: str, *users: str) -> V | None:
         """Return the `closed` value and record why, unless it is the saved one or is to be reopened."""
-        if closed == self.saved or not self.comparison.keeps_closed(kind, name, text):
+        if closed == self.saved or not self.comparison.keeps_closed(kind, name, text, *users):
             return self.saved
         return closed
 

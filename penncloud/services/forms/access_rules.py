@@ -30,8 +30,8 @@ async def _closed(cell: Difference[Form] | Difference[TrashedForm], form: Form) 
             "is_closed": f"Nobody can answer {name}.",
             "is_paused": f"Sharing {name} stays paused.",
         }
-        design = comparison.restrict(form.design, present.design, "form", owner, texts)
-        form = comparison.restrict(form, present, "form", owner, texts, is_paused="link")
+        design = comparison.restrict(form.design, present.design, "form", owner, texts, owner)
+        form = comparison.restrict(form, present, "form", owner, texts, owner, is_paused="link")
         form = replace(form, design=design)
     if form.linked:
         item = evolve(form.linked, is_trashed=isinstance(cell.saved, TrashedForm))

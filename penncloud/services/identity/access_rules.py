@@ -63,7 +63,7 @@ async def _group(cell: Difference[Group]) -> Group | None:
         text = f"The deleted group {name} returns with its data, but without members ({members})."
         if saved.members:
             text += f" To add them: `penncloud group add {name} {' '.join(saved.members)}`."
-        return cell.choose(empty, "group", name, text)
+        return cell.choose(empty, "group", name, text, *saved.members)
     group = await _with_present_roles(cell.comparison, name, saved, present)
     if ended := ", ".join(sorted(set(saved.outside) - set(present.outside))):
         text = f"Mail to {name} does not go to {ended}."
@@ -83,19 +83,21 @@ async def _with_present_roles(
         if await was_deleted(comparison, user):
             continue
         if user not in present.members:
-            if comparison.keeps_closed("membership", name, f"{user} stays out of {name}."):
+            if comparison.keeps_closed("membership", name, f"{user} stays out of {name}.", user):
                 members.remove(user)
             continue
         if (
             user in managers
             and user not in present.managers
-            and comparison.keeps_closed("membership", name, f"{user} does not manage {name}.")
+            and comparison.keeps_closed("membership", name, f"{user} does not manage {name}.", user)
         ):
             managers.remove(user)
         if (
             user in present.readers
             and user not in readers
-            and comparison.keeps_closed("membership", name, f"{user} can only read in {name}.")
+            and comparison.keeps_closed(
+                "membership", name, f"{user} can only read in {name}.", user
+            )
         ):
             readers.add(user)
     managers &= members
@@ -104,7 +106,7 @@ async def _with_present_roles(
     for user in saved.absent_managers:
         has_role = user in present.managers or user in present.absent_managers
         text = f"{user} does not become a manager of {name} again."
-        if has_role or not comparison.keeps_closed("membership", name, text):
+        if has_role or not comparison.keeps_closed("membership", name, text, user):
             absent_managers.add(user)
     return replace(
         saved,
@@ -141,13 +143,13 @@ async def carry_grant(cell: Difference[Grant], feature: str) -> Grant | None:
     share = f"The share “{title}” of {cell.owner} with {saved.audience or recipient}"
     name = f"{cell.owner}/{item[:8]}"
     if present is None:
-        return cell.choose(None, "share", name, f"{share} stays ended.")
+        return cell.choose(None, "share", name, f"{share} stays ended.", recipient)
     # A grant gives nothing to those who have saved it.
     more_makers = sorted(filter(None, present.makers - saved.makers))
     limited = replace(
         stricter(saved, present), earlier_makers=(*saved.earlier_makers, *more_makers)
     )
-    return cell.choose(limited, "share", name, f"{share} keeps its present limits.")
+    return cell.choose(limited, "share", name, f"{share} keeps its present limits.", recipient)
 
 
 async def carry_alias(cell: Difference[tuple[str, ...]]) -> tuple[str, ...] | None:
@@ -158,9 +160,9 @@ async def carry_alias(cell: Difference[tuple[str, ...]]) -> tuple[str, ...] | No
     if owner := await _later_owner(cell.comparison, cell.key.partition("\0")[0]):
         kept = intersection(kept, [owner])
         reason = f" It is a name of {owner}."
-    ended = ", ".join(each for each in cell.saved if each not in kept)
-    text = f"Mail to {address} does not go to {ended}.{reason}"
-    return cell.choose(kept or None, "alias", address, text)
+    ended = [each for each in cell.saved if each not in kept]
+    text = f"Mail to {address} does not go to {', '.join(ended)}.{reason}"
+    return cell.choose(kept or None, "alias", address, text, *ended, owner)
 
 
 async def _later_owner(comparison: Comparison, name: str) -> str:
@@ -181,7 +183,7 @@ async def _usernames(cell: Difference[dict[str, AccountNames]]) -> dict[str, Acc
         for name in present.later:
             if name in of_others or await find_owner(comparison.saved, name):
                 text = f"The name {name} returns to its owner in the backup, so {key} loses it."
-                comparison.consequences.append(Consequence("loss", "username", name, text))
+                comparison.report(Consequence("loss", "username", name, text), key)
             else:
                 free.append(name)
         if free:
@@ -206,7 +208,7 @@ async def _invitation(cell: Difference[Any]) -> Any:
         return cell.saved
     creator = cell.saved.creator
     text = f"An invitation by {creator} ({cell.saved.note or cell.key[:8]}) stays used or revoked."
-    return cell.choose(None, "invitation", creator, text)
+    return cell.choose(None, "invitation", creator, text, creator)
 
 
 async def _sign_up(cell: Difference[Settings | None]) -> Settings | None:

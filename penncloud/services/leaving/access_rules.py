@@ -25,14 +25,14 @@ async def _deletion(cell: Difference[Deletion]) -> Deletion | None:
         return saved
     if cell.present is not None and _may_be_canceled(saved, cell.present):
         text = f"The deletion of {name} is paused, because it may have been canceled."
-        return cell.choose(replace(saved, is_paused=True), "deletion", name, text)
+        return cell.choose(replace(saved, is_paused=True), "deletion", name, text, name)
     is_gone = await was_deleted(comparison, name) or await was_group_deleted(comparison, name)
     if cell.present is None and saved.can_cancel and not is_gone:
-        return cell.choose(None, "deletion", name, f"The deletion of {name} stays canceled.")
+        return cell.choose(None, "deletion", name, f"The deletion of {name} stays canceled.", name)
     text = f"{name} is being deleted in the backup, and that deletion continues."
     if saved.new_owner:
         text += f" The data goes to {saved.new_owner}."
-    comparison.consequences.append(Consequence("loss", "deletion", name, text))
+    comparison.report(Consequence("loss", "deletion", name, text), name, saved.new_owner)
     return saved
 
 

@@ -186,6 +186,20 @@ class RenamedUserTests(ChangeCase):
         self.disable()
         self.assertIn("The user ada in this list has been renamed to king.", self.texts())
 
+    def test_it_tells_the_current_name_of_a_user_in_a_row_of_others(self):
+        self.rename()
+        self.wait(self.cloud.mail.aliases.put("office", ["ada", "bob"]))
+        self.back_up()
+        self.wait(self.cloud.mail.aliases.put("office", ["bob"]))
+        self.assertIn("The user ada in this list has been renamed to king.", self.texts())
+
+    def test_a_word_that_is_also_a_key_is_no_user(self):
+        self.wait(self.cloud.accounts.create("stays", PASSWORD))
+        self.wait(self.cloud.renaming.rename("root", "stays", "king"))
+        self.back_up()
+        self.disable()
+        self.assertEqual(self.texts(), "ada stays disabled. [account:ada]")
+
 
 class ApplicationCase(ChangeCase):
     def setUp(self):

@@ -459,11 +459,12 @@ async def _compare(
         if only_logs and not rule.is_log:
             continue
         row, column = address
-        prefix = _prefix_of(rule)
+        prefix, owner = _prefix_of(rule), "/".join(rule.rows.values_of(row) or ())
+        reported = len(comparison.consequences)
         try:
             cell: Difference[Any] = Difference(
                 comparison,
-                "/".join(rule.rows.values_of(row) or ()),
+                owner,
                 column.decode().removeprefix(prefix),
                 None if old is None else declaration.codec.decode(old),
                 None if new is None else declaration.codec.decode(new),
@@ -474,6 +475,9 @@ async def _compare(
             text = f"A cell `{rule.pattern}` in {name} is damaged, and returns as in the backup."
             comparison.cannot_tell("damage", name, text)
             continue
+        finally:
+            if rule.rows.is_owned and len(comparison.consequences) > reported:
+                comparison.mentioned.add(owner)
         if value != cell.saved:
             substitutes[address] = None if value is None else declaration.codec.encode(value)
         substitutes.update({(row, each.col): each.value for each in cell.new_cells})
@@ -485,11 +489,9 @@ async def _compare(
 
 async def _current_names(comparison: Comparison) -> list[Consequence]:
     """Tell who the renamed users in the list are. The rules name them by their keys."""
-    texts = " ".join(each.text for each in comparison.consequences)
-    words = {each.rstrip(".") for each in re.findall(r"[\w.-]+", texts)}
     found = []
     for key, names in (await SETTINGS_ROW.open(comparison.present).get(RENAMED_USERS, {})).items():
-        if key in words and names.current != key:
+        if key in comparison.mentioned and names.current != key:
             text = f"The user {key} in this list has been renamed to {names.current}."
             found.append(Consequence("change", "username", key, text))
     return found

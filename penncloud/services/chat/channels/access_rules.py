@@ -53,7 +53,8 @@ async def _member(cell: Difference[bool]) -> bool | None:
     channel = await _left_channel(cell.comparison, cell.owner, cell.key)
     if channel is None:
         return cell.saved
-    kept = cell.choose(None, "channel", channel.name, f"{cell.key} stays out of #{channel.name}.")
+    text = f"{cell.key} stays out of #{channel.name}."
+    kept = cell.choose(None, "channel", channel.name, text, cell.key)
     if kept is None:
         cell.counts.update(members=-1, removals=1)
     return kept
@@ -81,7 +82,7 @@ async def _webhook(cell: Difference[StoredWebhook]) -> StoredWebhook | None:
     if cell.present is not None and cell.present.secret_hash == saved.secret_hash:
         return saved
     text = f"The webhook “{saved.name}” of {saved.creator} stays revoked."
-    return cell.choose(None, "webhook", saved.creator, text)
+    return cell.choose(None, "webhook", saved.creator, text, saved.creator)
 
 
 ACCESS_RULES: Final = (

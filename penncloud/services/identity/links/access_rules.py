@@ -77,7 +77,9 @@ class LinkRestore(Generic[AnyLink]):
 
     def _keeps_closed(self, comparison: Comparison, saved: Linked[AnyLink], outcome: str) -> bool:
         text = f"The public link to {self._noun} “{saved.title}” of {saved.owner} {outcome}."
-        return comparison.keeps_closed("link", f"{saved.owner}/{self._name(saved)}", text)
+        return comparison.keeps_closed(
+            "link", f"{saved.owner}/{self._name(saved)}", text, saved.owner
+        )
 
 
 def _is_replaced(comparison: Comparison, saved: AnyLink, present: AnyLink) -> bool:

@@ -74,7 +74,7 @@ def _mail_choice(cell: Difference[Account], present: Account) -> MailChoice:
         return saved.mail
     kept = f"The mail of {name} is kept in the mailbox, and no longer forwarded."
     if present.mail == "forward":  # An intruder may have chosen the target.
-        cell.comparison.consequences.append(Consequence("change", "forwarding", name, kept))
+        cell.comparison.report(Consequence("change", "forwarding", name, kept))
     elif saved.mail == "forward" and not cell.comparison.keeps_closed("forwarding", name, kept):
         return "forward"
     return "keep"

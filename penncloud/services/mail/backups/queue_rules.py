@@ -50,7 +50,7 @@ async def _item(cell: Difference[Item]) -> Item | None:
         f"The message from {saved.envelope_text} may have been sent after the backup, and is on hold."
         f" Run `penncloud mail release {saved.id}` or `penncloud mail delete {saved.id}`."
     )
-    cell.comparison.consequences.append(Consequence("unknown", "mail", saved.id, text))
+    cell.comparison.report(Consequence("unknown", "mail", saved.id, text))
     cell.new_cells.append(WAITING[queue_position(saved)].mark())
     return replace(saved, is_held=True, is_restored=True, lease=None)
 

@@ -28,7 +28,7 @@ async def _forward_of_disabled(cell: Difference[str]) -> str | None:
     if account is None or account.mail != "forward":  # The target is left from an earlier choice.
         return None
     text = f"The mail of the disabled user {cell.key} is not forwarded to {cell.saved}."
-    return cell.choose(None, "forwarding", cell.key, text)
+    return cell.choose(None, "forwarding", cell.key, text, cell.key, cell.saved)
 
 
 ACCESS_RULES: Final = (
