@@ -34,6 +34,7 @@ from penncloud.services.files.history.trash import (
     detach,
     move_to_trash,
 )
+from penncloud.services.files.history.versions import delete_versions
 from penncloud.services.files.home.places import Place, Places
 from penncloud.services.files.home.transfer_records import (
     TAKEN,
@@ -319,10 +320,23 @@ class TransferRun:
         if staged is None:
             raise _TakenOver
         try:
+            if self._transfer.is_move and staged.is_folder:
+                await self._delete_orphaned_versions()
             saved = await self._save(staged) if self._transfer.is_save else None
             return saved or await self._insert(staged)
         except FilesError as error:
             return await self._fail(error)
+
+    @retry_on_conflict
+    async def _delete_orphaned_versions(self) -> None:
+        """Repeat the deletions of versions during the move of a folder. They do not change its counter."""
+        orphans = await self._staging.orphaned_versions()
+        if not orphans:
+            return
+        # If the folder has been deleted from the trash, the copy has the only versions.
+        taken = await self._source.row.get(self._taken)
+        if taken and await self._source.row.get(TRASHED[taken.trash_id]):
+            await delete_versions(self._target, orphans)
 
     async def _save(self, staged: Entry) -> Entry | None:
         """Store the content like an upload. Return None if the target has gone meanwhile."""

@@ -113,6 +113,7 @@ class Staging:
     # By the ids of their copies: the folders that were complete at a `tree_version`, and the files.
     _folders: dict[str, tuple[int, _Contents]] = field(factory=dict)
     _histories: set[str] = field(factory=set)
+    _versioned: list[_File] = field(factory=list)
 
     async def update(self, original: Entry, depth: int) -> None:
         """Make the stage contain a copy of `original`, for a folder that has this depth.
@@ -122,7 +123,7 @@ class Staging:
         contents = await self._fill(self._stage_id, _only(original), depth)
         self._note(contents.files)
         # They come last, because they may be left out for lack of space.
-        for files in chunks([x for x in contents.files if x.has_versions], ENTRIES_AT_ONCE):
+        for files in chunks(self._versioned, ENTRIES_AT_ONCE):
             if new := [each for each in files if each.copy_id not in self._histories]:
                 self.has_all_versions &= await self._copy_versions(new)
                 self._histories.update(each.copy_id for each in new)
@@ -130,6 +131,20 @@ class Staging:
     async def recall(self, original: Entry) -> None:
         """Tell the copier what an earlier `update` has copied. The original is in the trash."""
         self._note([each async for each in self._files_in(original, self._stage_id)])
+
+    async def orphaned_versions(self) -> list[tuple[str, FileVersion]]:
+        """Return the copied versions whose originals have been deleted, with the ids of their files."""
+        found = []
+        for files in chunks(self._versioned, ENTRIES_AT_ONCE):
+            for orphans in await gather(map(self._orphans_of, files)):
+                found += orphans
+        return found
+
+    async def _orphans_of(self, file: _File) -> list[tuple[str, FileVersion]]:
+        originals = await self._copier.source.versions(file.outline)
+        times = {(each.replaced, each.modified) for each in originals}
+        copied = await self._copier.target.row.values(VERSIONS.under(file.copy_id))
+        return [(file.copy_id, x) for x in copied if (x.replaced, x.modified) not in times]
 
     async def _files_in(self, original: Entry, parent_id: str) -> AsyncIterator[_File]:
         copy_id = staged_id(original, parent_id)
@@ -141,6 +156,7 @@ class Staging:
                 yield each
 
     def _note(self, files: Sequence[_File]) -> None:
+        self._versioned = [each for each in files if each.has_versions]
         copier = self._copier
         copier.markdown_files = {x.id: x.copy_id for x in files if is_markdown(x.name)}
         if copier.is_move:
