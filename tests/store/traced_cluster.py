@@ -12,8 +12,8 @@ from tests.harness.simulation.world import World
 class TracedCluster:
     """The hosts' clocks differ by up to a minute. The reader's host is "auditor", the writer's "client-1"."""
 
-    def __init__(self, **settings) -> None:
-        self.world = World(1)
+    def __init__(self, seed: int = 1, **settings) -> None:
+        self.world = World(seed)
         self.events: list[TraceEvent] = []
         settings = {"frontends": 0, "clients": 1, "tablets": 1, "clock_error": 0.0, **settings}
         self.cluster = Cluster(self.world, Settings(**settings), self._writer, self._reader)

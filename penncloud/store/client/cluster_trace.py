@@ -9,6 +9,7 @@ changes, and NOTE about the trace itself, such as a server that cannot be reache
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
@@ -214,8 +215,8 @@ class _Stream:
         self._now = environment.now
         self._on_read = on_read
         self._on_refused = on_refused
-        # What must be added to the server's clock to get ours.
-        self._offset_s = 0.0
+        # The least and the most that must be added to the server's clock to get ours.
+        self._offsets_s = -math.inf, math.inf
         self._is_reading = False
         self._client = RpcClient(environment, *self.address, longest_pause_s=MAX_RECONNECT_PAUSE_S)
         self._client.start()
@@ -251,10 +252,17 @@ class _Stream:
             self._is_reading = False
 
     def _in_our_time(self, read: TraceRead, sent_at: float) -> TraceRead:
-        """Correct a server's clock as little as possible: it was read between the call and its response."""
-        self._offset_s = min(max(self._offset_s, sent_at - read.now), self._now() - read.now)
+        """Correct a server's clock if it is surely wrong. It was read between the call and its response."""
+        least, most = sent_at - read.now, self._now() - read.now
+        known_least, known_most = self._offsets_s
+        if (
+            known_least <= most and least <= known_most
+        ):  # Otherwise a clock has drifted, or was set.
+            least, most = max(least, known_least), min(most, known_most)
+        self._offsets_s = least, most
+        offset_s = 0.0 if least <= 0 <= most else (least + most) / 2
         replace = msgspec.structs.replace
-        events = [replace(event, time=event.time + self._offset_s) for event in read.events]
+        events = [replace(event, time=event.time + offset_s) for event in read.events]
         return replace(read, events=events)
 
     def _log_failure(self, failure: Failure) -> None:

@@ -23,7 +23,10 @@ def kinds_by_write(events):
 
 class WriteTests(SynchronousTestCase):
     def test_two_phase_commit_is_in_order_although_clocks_differ(self):
-        cloud = TracedCluster()
+        for seed in range(1, 31):
+            self.check_order(TracedCluster(seed))
+
+    def check_order(self, cloud):
         cloud.trace()
         version = cloud.put(b"secret row")
         cloud.run(2)
