@@ -59,9 +59,10 @@ make_venv() {
     fi
 }
 
-# prepare_venv PYTHON: creates .venv if it is missing, has another version of Python, or has no pip.
+# prepare_venv PYTHON: creates .venv if it is missing, has another Python, or has no pip.
 prepare_venv() {
     if [ "$("$venv/bin/python" -VV 2>/dev/null)" != "$("$1" -VV)" ] ||
+        [ "$(realpath "$venv/bin/python")" != "$(realpath "$1")" ] ||
         ! "$venv/bin/python" -P -m pip --version >/dev/null 2>&1; then
         say "creating $venv"
         # A cloud may be running from a release that an upgrade has installed there.
@@ -100,7 +101,7 @@ ensure_venv() {
     exec 8>"$root/.venv.lock"
     flock 8
     inputs=("$lock" "$root"/{pyproject.toml,setup.py,package-lock.json} "$root"/scripts/installing/*.py)
-    key=$( (printf '%s\n' "$root"; "$python" -VV; cat "${inputs[@]}") | sha256sum | cut -c1-32)
+    key=$( (printf '%s\n' "$root" "$python"; "$python" -VV; cat "${inputs[@]}") | sha256sum | cut -c1-32)
     line="$key [$extras]"
     if ! grep -qxF "$line" "$stamp" 2>/dev/null || ! has_browser_libraries; then
         prepare_venv "$python"

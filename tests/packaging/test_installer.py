@@ -102,3 +102,11 @@ class InstallerTests(SynchronousTestCase):
         self.assertEqual(
             sorted(self.venv.rglob("*")), [self.venv / "releases", self.venv / "releases/current"]
         )
+
+    def test_an_environment_follows_a_python_of_the_same_version_in_another_place(self):
+        other = self.checkout / "python"
+        other.write_text(f'#!/bin/sh\nexec "{sys.executable}" "$@"\n')
+        other.chmod(0o755)
+        script = 'set -e; source scripts/_venv.sh; make_venv() { echo made; }; prepare_venv "$0"'
+        self.assertEqual(run("bash", "-c", script, sys.executable, cwd=self.checkout), "")
+        self.assertEqual(run("bash", "-c", script, other, cwd=self.checkout), "made\n")
