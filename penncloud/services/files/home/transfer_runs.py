@@ -335,7 +335,7 @@ class TransferRun:
             return
         # If the folder has been deleted from the trash, the copy has the only versions.
         taken = await self._source.row.get(self._taken)
-        if taken and await self._source.row.get(TRASHED[taken.trash_id]):
+        if taken is not None and await self._source.row.read(TRASHED[taken.trash_id]):
             await delete_versions(self._target, orphans)
 
     async def _save(self, staged: Entry) -> Entry | None:
