@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from penncloud.services.base.records import RowCache
 from penncloud.services.cooperation import Checklists
+from penncloud.services.identity.quotas import Usage
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.home_cards import Visit
@@ -49,8 +50,10 @@ class _HomePage(Pages):
         renderers: dict[Hashable, Callable[[], Any]] = {
             (card, key, card.varies_with(visit)): partial(card.render, visit) for card in cards
         }
-        renderers["account", key, csrf] = partial(self._checklists_and_storage, user, csrf)
-        *rendered, (checklists, storage) = await self._parts.get_many(renderers)
+        renderers["account", key, csrf] = partial(self._checklists_and_usage, user, csrf)
+        *rendered, (checklists, usage) = await self._parts.get_many(renderers)
+        # The cloud's free space expires within seconds, and would take the cached part with it.
+        usage = await self._cloud.space.added_to(usage)
         rows: dict[str, str] = defaultdict(str)
         for card, html in zip(cards, rendered, strict=True):
             rows[card.row] += str(html)
@@ -61,11 +64,11 @@ class _HomePage(Pages):
             rows=rows,
             checklists=checklists,
             is_zone_known=zone is not UTC,
-            storage=storage,
+            storage=self._context.macro("components.html", "storage")(usage),
         )
 
-    async def _checklists_and_storage(self, user: str, csrf: str) -> tuple[str, str]:
-        """Render the checklists and the storage use of a user.
+    async def _checklists_and_usage(self, user: str, csrf: str) -> tuple[str, Usage]:
+        """Return the rendered checklists and the storage use of a user.
 
         They share one read of the account, so that a page without checklists costs no more.
         """
@@ -79,12 +82,9 @@ class _HomePage(Pages):
         usage = await quotas.usage_within(
             user, await quotas.default_quota() if quota is None else quota
         )
-        storage = self._context.macro("components.html", "storage")(
-            await self._cloud.space.added_to(usage)
-        )
         if not checklists:
-            return "", storage
-        return self._context.part("checklists.html", checklists=checklists, csrf=csrf), storage
+            return "", usage
+        return self._context.part("checklists.html", checklists=checklists, csrf=csrf), usage
 
 
 def mount(app: Application, context: WebContext) -> None:
