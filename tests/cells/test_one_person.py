@@ -10,12 +10,18 @@ SMALL, LARGE = 120, 240
 # Larger numbers have more digits, and ids differ.
 SPARE_BYTES, SPARE_LINES = 100, 50
 MEMBER_BYTES = len('"person00000",')
+# These list the forwards and recovery emails that lead to the person, which only each user's own rows have.
+DELETION_PREVIEWS = "GET /admin/deletions/$who", "COMMAND user delete $who --dry-run"
+PREVIEW_READS_PER_USER = 3
 
 
 @second_tier
 class OnePersonTests(SynchronousTestCase):
     def test_requests_cost_the_same_with_more_people(self):
         small, large = map(Organization().costs, (SMALL, LARGE))
+        for request in DELETION_PREVIEWS:
+            more = large[request].round_trips - small.pop(request).round_trips
+            self.assertLessEqual(more, PREVIEW_READS_PER_USER * (LARGE - SMALL))
         grown = {}
         for request, old in small.items():
             new = large[request]
