@@ -19,7 +19,7 @@ export function onSwipe(container, { selector, onMove = () => {}, onSwipe: finis
     }
     const following = new AbortController();
     const options = { signal: following.signal, capture: true };
-    /** @type {ReturnType<gestureOf>} */
+    /** @type {ReturnType<typeof gestureOf>} */
     let gesture = null;
     addEventListener("pointermove", ({ clientX, clientY }) => {
       const hasMenu = document.querySelector(".menu:popover-open");

@@ -46,7 +46,7 @@ function drawOverlap(one, other, draw) {
 
 /**
  * Return a `del` element that shows a deleted passage with its former formatting.
- * @param {ReturnType<viewOf>} oldView @param {Passage} passage
+ * @param {ReturnType<typeof viewOf>} oldView @param {Passage} passage
  */
 function createDeletion(oldView, passage) {
   const { old } = passage;
