@@ -5,15 +5,14 @@
 
 import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
-import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-const TSC = createRequire(import.meta.url).resolve("typescript/bin/tsc");
+const TSC = fileURLToPath(new URL("bin/tsc", import.meta.resolve("typescript/package.json")));
 const OPTIONS = "--allowJs --checkJs --strict --noEmit --skipLibCheck --target esnext --module preserve --moduleDetection force";
 // The libraries in static/vendor are minified, so all that they export has the type `any`.
-const VENDOR = 'declare module "*.mjs";\n';
+const VENDOR = 'declare module "*.mjs";\ndeclare module "*.min.js";\n';
 const EXPORT = /^export (?:async function|function|const|let|class) (\w+)|^export \{(.*?)\}/gm;
 
 function declarations(script) {

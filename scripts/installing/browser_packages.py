@@ -128,12 +128,16 @@ GRID_PACKAGES = [
     for name in line.split()
 ]
 GRID_PEERS = ("react", "react-dom", "rxjs")
-# The CommonJS modules by the names under which they require each other.
+# The CommonJS modules by the names under which they require each other. Those of React do not come minified.
+REACT_MODULES = {
+    "react": "react/cjs/react.production.js",
+    "react/jsx-runtime": "react/cjs/react-jsx-runtime.production.js",
+    "react-dom": "react-dom/cjs/react-dom.production.js",
+    "react-dom/client": "react-dom/cjs/react-dom-client.production.js",
+    "scheduler": "scheduler/cjs/scheduler.production.js",
+}
 GRID_MODULES = {
-    "react": "react/cjs/react.production.min.js",
-    "react/jsx-runtime": "react/cjs/react-jsx-runtime.production.min.js",
-    "react-dom": "react-dom/cjs/react-dom.production.min.js",
-    "scheduler": "scheduler/cjs/scheduler.production.min.js",
+    **REACT_MODULES,
     "rxjs": "rxjs/dist/bundles/rxjs.umd.min.js",
     "@wendellhu/redi": "@wendellhu/redi/dist/umd/index.js",
     "@wendellhu/redi/react-bindings": "@wendellhu/redi/dist/umd/react-bindings/index.js",
@@ -145,7 +149,6 @@ GRID_LOADER = b"""
 const loaded = {};
 export function require(name) {
   if (name === "rxjs/operators") return require("rxjs").operators;
-  if (name === "react-dom/client") return require("react-dom");
   if (!loaded[name]) modules[name](loaded[name] = {exports: {}}, loaded[name].exports);
   return loaded[name].exports;
 }

@@ -288,7 +288,7 @@ class Tab {
   }
 
   #unload() {
-    if (this.window?.document) {
+    if (this.window && !this.#unloading.signal.aborted) {
       ["beforeunload", "pagehide"].forEach((type) => this.window.dispatchEvent(new this.window.Event(type)));
       this.#unloading.abort();
       this.#timers.clear();
@@ -306,7 +306,7 @@ class Tab {
     const { signal } = (this.#unloading = new AbortController());
     const report = (problem) => {
       if (!signal.aborted) {
-        this.user.problems.push(`${url.pathname}: ${problem.detail?.stack ?? problem.stack ?? problem}`);
+        this.user.problems.push(`${url.pathname}: ${problem.cause?.stack ?? problem.stack ?? problem}`);
         console.error(this.user.problems.at(-1));
       }
     };
@@ -317,7 +317,7 @@ class Tab {
     this.window = window;
     this.loadCount += 1;
     completeWindow(window);
-    shareStorage(window, this.user.storage, this.#storage, () => [...this.user.tabs].map((tab) => tab.window).filter((each) => each !== window && each?.document));
+    shareStorage(window, this.user.storage, this.#storage, () => [...this.user.tabs].map((tab) => tab.window).filter((each) => each && each !== window));
     this.#connectNetwork(window, signal);
     this.#connectNavigation(window);
     this.#watchTimers(window);

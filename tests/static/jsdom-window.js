@@ -1,21 +1,8 @@
 // Adds to a window of jsdom what our scripts use and it lacks. Nothing has a size, no style sheet applies, and frames stay empty.
 
-import { webcrypto } from "node:crypto";
 import { createRequire } from "node:module";
 
-export const { implForWrapper, wrapperForImpl } = createRequire(import.meta.url)("jsdom/lib/jsdom/living/generated/utils.js");
-
-const ARIA = "Busy Checked ColIndex Current Description Disabled Expanded Hidden Invalid Label Level Pressed Selected Sort".split(" ");
-// Node.js 18 and 20 lack these.
-const NEWER_JAVASCRIPT = `
-  Promise.withResolvers ??= () => {
-    const parts = {};
-    return Object.assign(parts, { promise: new Promise((resolve, reject) => Object.assign(parts, { resolve, reject })) });
-  };
-  for (const [name, method] of [["toReversed", "reverse"], ["toSorted", "sort"]]) {
-    Object.defineProperty(Array.prototype, name, { value(...order) { return [...this][method](...order); } });
-  }
-  String.prototype.toWellFormed ??= function () { return this.replace(/\\p{Surrogate}/gu, "\\ufffd"); };`;
+export const { implForWrapper } = createRequire(import.meta.url)("jsdom/lib/generated/idl/webidl2js-api.js");
 
 /** Return whether an element is on the screen, as far as attributes tell. */
 export function isShown(element) {
@@ -30,7 +17,7 @@ export function isShown(element) {
 }
 
 /** Return the bytes of a Blob of jsdom. */
-export const bytesOf = (blob) => implForWrapper(blob)._buffer;
+export const bytesOf = (blob) => Buffer.from(implForWrapper(blob)._bytes);
 
 const define = (prototype, name, get, set) => Object.defineProperty(prototype, name, { get, set, configurable: true });
 
@@ -66,6 +53,10 @@ function addLayout(window) {
 /** Modal dialogs and popovers. While one is open, it has the attribute `data-top-layer`. */
 function addTopLayer(window) {
   const { Document, Element, Event, HTMLDialogElement, HTMLElement, document } = window;
+  // jsdom takes every popover to be hidden, and would not let its content have the focus.
+  const style = new window.CSSStyleSheet();
+  style.replaceSync("[popover][data-top-layer], #drawer { display: block }");
+  document.adoptedStyleSheets = [style];
   const focusedBefore = new WeakMap();
   const enter = (element, focused) => {
     focusedBefore.set(element, document.activeElement);
@@ -121,26 +112,8 @@ function addTopLayer(window) {
   }
 }
 
-/** Without this, selectors take a third of the time of a test. */
-function speedUpSelectors({ Document, Element }) {
-  // jsdom would visit every element to find an id.
-  const { querySelector } = Document.prototype;
-  Document.prototype.querySelector = function (selector) {
-    const isId = /^#[a-z][\w-]*$/.test(selector);
-    return isId ? this.getElementById(selector.slice(1)) : querySelector.call(this, selector);
-  };
-  // Other selectors start with these collections, which are slow proxies. Our scripts do not use them, so arrays are enough.
-  for (const { prototype } of [Document, Element]) {
-    for (const method of ["getElementsByClassName", "getElementsByTagName"]) {
-      prototype[method] = function (name) {
-        return implForWrapper(this)[method](name).map(wrapperForImpl);
-      };
-    }
-  }
-}
-
 function addProperties(window) {
-  const { Blob, Element, HTMLElement, document } = window;
+  const { Element, HTMLElement, document } = window;
   const reflect = (name, attribute) =>
     define(
       Element.prototype,
@@ -152,47 +125,29 @@ function addProperties(window) {
         return value === null || value === undefined ? this.removeAttribute(attribute) : this.setAttribute(attribute, value);
       },
     );
-  ARIA.forEach((name) => reflect(`aria${name}`, `aria-${name.toLowerCase()}`));
   reflect("contentEditable", "contenteditable");
   reflect("popover", "popover");
-  reflect("role", "role");
   define(HTMLElement.prototype, "innerText", function () {
     return this.textContent;
   });
   define(HTMLElement.prototype, "isContentEditable", function () {
     return this.closest("[contenteditable]")?.contentEditable === "true";
   });
-  Blob.prototype.arrayBuffer = async function () {
-    return window.Uint8Array.from(bytesOf(this)).buffer;
-  };
-  // jsdom reports the errors of listeners only if their target has a document.
-  window.EventTarget = class extends window.EventTarget {
-    constructor() {
-      super();
-      implForWrapper(this)._ownerDocument = implForWrapper(document);
-    }
-  };
   window.FormData = class extends window.FormData {
     constructor(form, ...submitter) {
       super(form, ...submitter);
       form?.dispatchEvent(Object.assign(new window.Event("formdata", { bubbles: true }), { formData: this }));
     }
   };
-  // jsdom puts the cursor after the whole value.
-  window.HTMLInputElement.prototype.setRangeText = window.HTMLTextAreaElement.prototype.setRangeText = function (text, start, end) {
-    this.value = this.value.slice(0, start) + text + this.value.slice(end);
-    this.setSelectionRange(start + text.length, start + text.length);
-  };
-  window.reportError = (error) => window.console.error(error);
   document.execCommand = () => false;
   document.hasFocus = () => true;
   window.performance.getEntriesByType = () => [];
-  window.CSS = { escape: (text) => text.replace(/^\d|[^\w-]/gu, (sign) => `\\${sign.codePointAt(0).toString(16)} `), supports: () => false };
+  window.CSS.supports = () => false;
   window.URL.createObjectURL = (blob) => `data:${blob.type};base64,${bytesOf(blob).toString("base64")}`;
   window.URL.revokeObjectURL = () => {};
   window.navigator.locks = { request: async (...parts) => parts.at(-1)({}) };
-  Object.assign(window, { Response, TextDecoder, TextEncoder, isSecureContext: true, structuredClone });
-  window.crypto.subtle = webcrypto.subtle;
+  Object.assign(window, { Response, isSecureContext: true, structuredClone });
+  window.crypto.subtle = crypto.subtle;
 }
 
 /** Server-sent events, without the automatic reconnection, which our scripts do not use. */
@@ -230,7 +185,7 @@ function addEventSource(window) {
         for (const text of events) {
           const field = (name) => new RegExp(`^${name}: ?(.*)`, "m").exec(text)?.[1];
           lastEventId = field("id") ?? lastEventId;
-          if (window.document && !this.#running.signal.aborted && field("event")) {
+          if (!implForWrapper(window.document)._isDestroyed && !this.#running.signal.aborted && field("event")) {
             this.dispatchEvent(new window.MessageEvent(field("event"), { data: field("data"), lastEventId }));
           }
         }
@@ -246,17 +201,6 @@ export function shareStorage(window, local, session, others) {
   define(window._currentOriginData, "windowsInSameOrigin", others);
 }
 
-/** In browsers, document.open() also removes the listeners of the window and the document. */
-function completeOpen(window) {
-  const { document } = window;
-  const open = document.open.bind(document);
-  document.open = () => {
-    [window, document].forEach((each) => (implForWrapper(each)._eventListeners = Object.create(null)));
-    return open();
-  };
-}
-
 export function completeWindow(window) {
-  window.eval(NEWER_JAVASCRIPT);
-  [addLayout, addTopLayer, addProperties, addEventSource, completeOpen, speedUpSelectors].forEach((add) => add(window));
+  [addLayout, addTopLayer, addProperties, addEventSource].forEach((add) => add(window));
 }
