@@ -200,6 +200,10 @@ class TaskPool:
     async def close(self) -> None:
         """Start no more tasks and wait until all have ended."""
         self._is_closed = True
+        await self.wait()
+
+    async def wait(self) -> None:
+        """Wait until the tasks that have been started have ended."""
         for _ in range(self._limit):
             await self._slots.acquire()
         for _ in range(self._limit):

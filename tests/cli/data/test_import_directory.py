@@ -7,11 +7,13 @@ import os
 import shutil
 import socket
 import sys
+from functools import partial
 from pathlib import Path
 from unittest.mock import Mock
 
 from attrs import evolve
 from twisted.internet.defer import ensureDeferred, maybeDeferred
+from twisted.internet.task import deferLater
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli._main import run
@@ -41,6 +43,9 @@ class DirectoryCase(DestinationCase, SynchronousTestCase):
     def environment(self):
         return evolve(super().environment(), run_in_thread=maybeDeferred)
 
+    def connector(self):
+        return MemoryConnector(self.cloud)
+
     def write(self, files):
         for name, content in files.items():
             path = self.nas / os.fsdecode(name)
@@ -50,7 +55,7 @@ class DirectoryCase(DestinationCase, SynchronousTestCase):
     def command(self, *options, code=0, owner="ada", path=None):
         words = ["import", "directory", owner, str(path or self.nas), *options]
         with contextlib.redirect_stdout(io.StringIO()) as out, contextlib.redirect_stderr(out):
-            found = run(words, MemoryConnector(self.cloud))
+            found = run(words, self.connector())
         self.assertEqual(found, code, out.getvalue())
         return out.getvalue()
 
@@ -352,3 +357,20 @@ class InterruptionTests(DirectoryCase):
         self.do(self.cloud.accounts.set_quota("ada", 10_000_000))
         self.command()
         self.assertEqual(self.files(), {"a": b"1", "b": LARGE, "c": b"3"})
+
+
+class SlowDiskTests(DirectoryCase):
+    """Each read takes a turn of the reactor, so that files are imported side by side."""
+
+    def environment(self):
+        environment = super().environment()
+        return evolve(environment, run_in_thread=partial(deferLater, environment.reactor, 0))
+
+    def connector(self):
+        return MemoryConnector(self.cloud, finish=self.do)
+
+    def test_a_changed_name_does_not_displace_a_slower_file_or_a_folder(self):
+        self.write({b"a\n": b"changed", b"a_": LARGE, b"d\t/x": b"changed", b"d_/x": b"kept"})
+        self.command()
+        sizes = {name: len(content) for name, content in self.files().items()}
+        self.assertEqual(sizes, {"a_": len(LARGE), "a_ (2)": 7, "d_/x": 4, "d_ (2)/x": 7})

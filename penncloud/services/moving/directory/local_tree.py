@@ -19,6 +19,7 @@ from attrs import define, field, frozen
 
 from penncloud.platform.disks.devices import Devices
 from penncloud.services.files.tree.cells import MAX_DEPTH
+from penncloud.services.files.tree.entries import storable_name
 from penncloud.services.formats.sources import Skipped, SourceError
 from penncloud.services.moving.failures import UnreadableNow, failure
 from penncloud.services.moving.moved_files import is_utf8, shown_path
@@ -201,7 +202,8 @@ def _list(path: Names, descriptor: int, model: os.stat_result | None) -> LocalFo
     folder = LocalFolder(path, os.fstat(descriptor).st_mtime)
     # The locale must not decide how names are read.
     names = (os.fsencode(x).decode(errors="surrogateescape") for x in os.listdir(descriptor))
-    for name in sorted(names):
+    # A name that has to be changed must not take the place of one that can stay.
+    for name in sorted(names, key=lambda x: (storable_name(x) != x, x)):
         try:
             _add_entry(folder, name, descriptor, model)
         except OSError as error:

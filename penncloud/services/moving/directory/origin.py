@@ -96,8 +96,11 @@ class DirectoryOrigin:
         ledger.count("files", Tally())
         if path := (*self._top, *folder.path):
             await moved.add_folder(path, folder.modified)
-        # A name that has to be changed must not take the place of one that can stay.
-        for file in sorted(folder.files, key=lambda x: storable_name(x.path[-1]) != x.path[-1]):
+        old_names = {each.path[-1] for each in folder.files}
+        for file in folder.files:
+            name = storable_name(file.path[-1])
+            if name != file.path[-1] and name in old_names:
+                await pool.wait()  # for the file that has this name already, and comes earlier
             await pool.start(self._copy_in_turn, file, moved, ledger)
 
     async def _copy_in_turn(self, file: LocalFile, moved: MovedFiles, ledger: Ledger) -> None:
