@@ -27,6 +27,14 @@ def _reuse_compiled(loader, source, path, *arguments, **options):
     return _compile(loader, source, path, *arguments, **options)
 
 
+def _create_memory_file(label):
+    return import_module("ctypes").CDLL(None).memfd_create(label.encode(), 1)  # MFD_CLOEXEC
+
+
+# The workers of 0.8 need this function. Its distribution's Python has it, but portable builds do not.
+_SITE = f"{sys.prefix}/lib/python3.{sys.version_info.minor}/site-packages"
+if not hasattr(os, "memfd_create") and os.path.isdir(f"{_SITE}/penncloud-0.8.0.dist-info"):
+    os.memfd_create = _create_memory_file
 SourceFileLoader.source_to_code = _reuse_compiled
 sys.path[:0] = "/opt/dependencies", "/opt/startup"
 import_module("startup_cache").use()
