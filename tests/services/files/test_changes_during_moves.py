@@ -1,6 +1,8 @@
-"""Whatever is confirmed in a folder while it moves to another owner arrives there, as a save does."""
+"""Whatever is confirmed in a file or folder while it moves to another owner arrives there, as a save does."""
 
 from __future__ import annotations
+
+from functools import partial
 
 from penncloud.services.files.tree.entries import FilesError
 from tests.services.files.case import run_now
@@ -23,8 +25,14 @@ class ChangesDuringMoveTests(TransferCase):
     def moved_names(self):
         return self.owned("bob")["plans"]["old"]
 
-    def moved_versions(self):
-        return run_now(self.files.home("bob").versions(self.entry("bob", "plans/old/c.txt")))
+    def moved_versions(self, path="plans/old/c.txt"):
+        return run_now(self.files.home("bob").versions(self.entry("bob", path)))
+
+    def delete_versions(self):
+        return run_now(self.home.delete_versions(self.item("ann", "work/plans/old/c.txt")))
+
+    def move_file(self):
+        return self.move("bob", "work/plans/old/c.txt", "c.txt")
 
     def test_rename(self):
         self.check(
@@ -68,10 +76,7 @@ class ChangesDuringMoveTests(TransferCase):
         self.check(restore, lambda: self.moved_names()["c.txt"] == large("c"))
 
     def test_deleted_versions(self):
-        self.check(
-            lambda: run_now(self.home.delete_versions(self.item("ann", "work/plans/old/c.txt"))),
-            lambda: not self.moved_versions(),
-        )
+        self.check(self.delete_versions, lambda: not self.moved_versions())
 
     def test_emptying_the_trash_with_the_original_deletes_no_moved_versions(self):
         def empty_trash():
@@ -79,3 +84,16 @@ class ChangesDuringMoveTests(TransferCase):
             run_now(self.files.purge("ann", is_urgent=True))
 
         self.check(empty_trash, lambda: len(self.moved_versions()) == 1)
+
+    def test_deleted_versions_of_a_single_file(self):
+        for deleted, _ in self.at_each_write(self.delete_versions, self.move_file):
+            is_refused = isinstance(deleted, FilesError)
+            self.assertEqual(len(self.moved_versions("c.txt")), 1 if is_refused else 0)
+            self.check_contents()
+
+    def test_deletion_of_versions_is_refused_if_a_move_overtakes_it(self):
+        for path, moved_file in (("work/plans", "new/old/c.txt"), ("work/plans/old/c.txt", "new")):
+            self.setUp()
+            with self.before_write(0, partial(self.move, "bob", path, "new")):
+                self.assertRaises(FilesError, self.delete_versions)
+            self.assertEqual(len(self.moved_versions(moved_file)), 1)

@@ -240,15 +240,26 @@ async def delete_file_versions(tree: Tree[Manage], item: Item, number: int | Non
     chosen = [(entry.id, each) for each in versions if number in (None, each.number)]
     if chosen or number is None:
         await tree.storage.common.offered(DocumentHistories).delete(tree, entry.id)
-    await delete_versions(tree, chosen)
+    # A move to another owner that has taken the file meanwhile would keep its copies of the versions.
+    tree.forget()
+    tree_version = await tree.version()
+    _, current = await tree.find_id(entry.id)  # Deleting the history may have saved the file.
+    await delete_versions(tree, chosen, [TREE.if_version(tree_version), if_unchanged(current)])
 
 
-async def delete_versions(tree: Tree[Edit], versions: Sequence[tuple[str, FileVersion]]) -> None:
-    """Delete versions, given with the ids of their files. Raises Conflict if the tree has changed."""
+async def delete_versions(
+    tree: Tree[Edit],
+    versions: Sequence[tuple[str, FileVersion]],
+    conditions: Sequence[SubOperation] = (),
+) -> None:
+    """Delete versions, given with the ids of their files.
+
+    Raises Conflict if the tree has changed, or one of the `conditions` fails.
+    """
     for batch in chunks(versions, _DELETED_AT_ONCE):
         steps = [step for each in batch for step in delete_version(*each, tree.blobs)]
         # The versions of a closed tree can belong to a new owner.
-        await tree.mutate([TREE.if_version(await tree.version()), *steps])
+        await tree.mutate([TREE.if_version(await tree.version()), *conditions, *steps])
 
 
 @retry_on_conflict

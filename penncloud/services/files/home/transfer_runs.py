@@ -320,7 +320,7 @@ class TransferRun:
         if staged is None:
             raise _TakenOver
         try:
-            if self._transfer.is_move and staged.is_folder:
+            if self._transfer.is_move:
                 await self._delete_orphaned_versions()
             saved = await self._save(staged) if self._transfer.is_save else None
             return saved or await self._insert(staged)
@@ -329,11 +329,14 @@ class TransferRun:
 
     @retry_on_conflict
     async def _delete_orphaned_versions(self) -> None:
-        """Repeat the deletions of versions during the move of a folder. They do not change its counter."""
+        """Delete the copies of versions that were deleted during a move.
+
+        Deleting a version changes neither the file's entry nor a folder's counter, so `_take` misses it.
+        """
         orphans = await self._staging.orphaned_versions()
         if not orphans:
             return
-        # If the folder has been deleted from the trash, the copy has the only versions.
+        # If the original has been deleted from the trash, the copy has the only versions.
         taken = await self._source.row.get(self._taken)
         if taken is not None and await self._source.row.read(TRASHED[taken.trash_id]):
             await delete_versions(self._target, orphans)
