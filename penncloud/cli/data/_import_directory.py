@@ -18,6 +18,7 @@ from penncloud.services.cloud import Cloud
 from penncloud.services.files.tree.entries import BadName, clean_new_name
 from penncloud.services.moving.directory.local_tree import LocalTree, Names
 from penncloud.services.moving.directory.origin import DirectoryOrigin
+from penncloud.store.lsm.content_directory import roots_in
 
 
 def add_directory_command(sources: Any) -> None:
@@ -95,6 +96,7 @@ def _own_directories(arguments: argparse.Namespace) -> list[Path]:
         files = list(Layout.at(arguments.data).etc.glob("*.toml"))
     for file in files:
         document = read_file(str(file))
-        for role in ("coordinator", "storage"):
-            found += [document.get(role, {}).get(key) for key in ("data_dir", "content_dir")]
+        found += [document.get(role, {}).get("data_dir") for role in ("coordinator", "storage")]
+        if content_dir := document.get("storage", {}).get("content_dir"):
+            found += roots_in(Path(content_dir))
     return [Path(each) for each in found if each]

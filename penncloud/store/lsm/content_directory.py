@@ -22,12 +22,18 @@ from penncloud.store.lsm.store import VALUES
 NEW_VALUES: Final = f"{VALUES}.new"
 OLD_VALUES: Final = f"{VALUES}.old"
 
-_TARGET: Final = re.compile(rf"(/.*/?penncloud-[^/]+-[0-9a-f]{{16}})/{VALUES}")
+_ROOT_NAME: Final = re.compile(r"penncloud-[^/]+-[0-9a-f]{16}")
+_TARGET: Final = re.compile(rf"(/.*/?{_ROOT_NAME.pattern})/{VALUES}")
 
 
 def root_name(server_id: str, mark: bytes) -> str:
     """Return the name of a server's directory on the second disk. `mark` has eight random bytes."""
     return f"penncloud-{server_id.replace('/', '_')}-{mark.hex()}"
+
+
+def roots_in(content_dir: Path) -> list[Path]:
+    """Return the directories of all servers on a second disk, which can also hold other files."""
+    return [x for x in content_dir.glob("penncloud-*") if _ROOT_NAME.fullmatch(x.name)]
 
 
 def content_root(data: Path, link: str = VALUES) -> Path | None:

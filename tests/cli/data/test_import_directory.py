@@ -21,6 +21,7 @@ from penncloud.services.files.tree.entries import ROOT, Item
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.moving.directory.local_tree import LocalTree
 from penncloud.services.moving.directory.origin import DirectoryOrigin
+from penncloud.store.lsm.content_directory import root_name
 from penncloud.store.table import StorageFull
 from tests.harness.memory_connector import MemoryConnector
 from tests.services.moving.destination_case import DestinationCase
@@ -205,6 +206,18 @@ class LeftOutTests(DirectoryCase):
         self.assertEqual(self.files(), {"f": b"x"})
         self.assertEqual(output.count("left out: it contains a cloud's own data"), 2)
         self.assertIn("cannot be imported", self.command(path=self.nas / "cloud/etc", code=1))
+
+    def test_other_files_on_the_disk_with_the_contents_are_imported(self):
+        values = f"{root_name('storage-1', bytes(8))}/lsm/values"
+        self.write({f"{values}/1.values": b"of others", "photos/f": b"x"})
+        configuration = Path(self.mktemp())
+        configuration.write_text(f'[cluster]\n[storage]\ncontent_dir = "{self.nas}"')
+        option = f"--config={configuration}"
+        self.command(option, path=self.nas / "photos")
+        self.assertEqual(self.files(), {"f": b"x"})
+        self.assertIn("left out: it contains a cloud's own data", self.command(option))
+        self.assertEqual(self.files(), {"f": b"x", "photos/f": b"x"})
+        self.assertIn("cannot be imported", self.command(option, path=self.nas / values, code=1))
 
     def test_a_group_gets_restricted_items_only_on_request(self):
         self.do(self.cloud.groups.create("sales"))
