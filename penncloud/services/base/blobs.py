@@ -538,7 +538,11 @@ class Blobs:
 
         Before publishing them, the caller has to check that the references to the originals still exist.
         Otherwise the chunks may be gone. Raises Conflict if the new blobs have been collected already.
+
+        See "Share a content" in docs/developing/feature-tools.md for upgrades and restores.
         """
+        if any(each.row for each in originals):
+            raise ValueError("an inline blob has no chunks to share; copy it with `create_inline`")
         owner, now = self._direct(owner), self._now()
         refs = [
             msgspec.structs.replace(each, id=self._entropy(16).hex(), shares=each.content_id)
@@ -555,7 +559,7 @@ class Blobs:
         return [SharedBlob(each, owner, pending[each.id], version) for each in refs]
 
     async def confirm_owner(self, ref: BlobRef) -> None:
-        """Make sure that a blob counts as an owner of its chunks, as it may not after a restore."""
+        """Add a blob to the owners of its chunks. After a restore, the list can lack it."""
         if ref.chunks:
             await BlobOwners(self._table, ref.content_id).add(ref.id)
 

@@ -114,6 +114,11 @@ class ReadAndWriteTests(BlobsCase):
         self.run_now(self.table.delete(f"blob/{ref.id}/1".encode(), b"data"))
         self.failureResultOf(Deferred.fromCoroutine(self.load(ref)), BlobDamaged)
 
+    def test_inline_blob_cannot_be_shared(self) -> None:
+        inline = self.blobs.create_inline(Row(self.table, ROW), b"small")
+        sharing = self.blobs.share(Row(self.table, b"files/bob"), [inline.ref])
+        self.failureResultOf(Deferred.fromCoroutine(sharing), ValueError)
+
     def test_delete_now_can_be_repeated(self) -> None:
         ref = self.run_now(self.store(bytes(20 * CHUNK_BYTES + 1), CHUNK_BYTES))
         self.run_now(self.blobs.delete_now(ref))
