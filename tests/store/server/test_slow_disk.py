@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import get_args
+
 from twisted.internet.defer import Deferred
 
 from penncloud.store.lsm import cached_reads, values
@@ -12,8 +14,10 @@ from penncloud.store.wire.messages import (
     GetMany,
     Missing,
     Put,
+    Read,
     Scan,
     ScanTablet,
+    Stamps,
     Value,
 )
 from tests.harness import memory_disk
@@ -86,12 +90,15 @@ class SlowDiskTests(RepairCase):
         self.primary.node._router.mutate(mutation, None, replies.append)
         self.until(lambda: bool(replies))
 
-    def assert_pages_are_whole(self):
-        for request in (
+    def page_requests(self):
+        return (
             GetMany(ROW, tuple(COLS)),
             Scan(ROW, b"", b"", 100),
             ScanTablet(self.tablet, b"", b"", 100, SIZE),
-        ):
+        )
+
+    def assert_pages_are_whole(self):
+        for request in self.page_requests():
             page = self.answer(request)
             self.assertTrue({x.col: x.value for x in page.cells if x.row == ROW} == VALUES)
             self.assertFalse(page.more)
@@ -99,6 +106,16 @@ class SlowDiskTests(RepairCase):
         self.assertEqual([x.value for x in starts.cells], [x[:10] for x in VALUES.values()])
         self.assertEqual(self.reads, 4 * len(COLS))
         self.assertEqual(self.primary.node.engine._store.values.loaded, {})
+
+    def test_each_kind_of_read_is_tested_here(self):
+        self.begin()
+        tested = {Get, *map(type, self.page_requests())}
+        without_values = {Stamps}
+        self.assertEqual(
+            set(get_args(Read)),
+            tested | without_values,
+            "a read must not wait for the disk: see docs/developing/operations.md#add-a-read",
+        )
 
     def test_pages_are_whole(self):
         self.begin()
