@@ -8,7 +8,7 @@ back into the list.
     leave     after the reference is gone: delete the cell of the copy, or as the first owner add `left`
     delete    if only `left` remains, delete the chunks and then `left`
 
-One who copies writes and then reads, and so does one who leaves. So at least one of them sees the other.
+Copying and leaving both write first and then read. So if they overlap, at least one sees the other.
 """
 
 from __future__ import annotations

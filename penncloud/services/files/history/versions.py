@@ -281,7 +281,7 @@ async def thin_out(tree: Tree[Edit]) -> None:
         return
     timeline = await common.jobs.retention.timeline()
     async for file_id, versions in _versions_by_file(tree):
-        # The latest stays anyway, and must not count as its author's last one that somebody replaced.
+        # The next author is not read here. The latest version is kept, whoever has replaced it.
         superfluous = superfluous_versions(versions, versions[-1].author, timeline)
         superfluous = [each for each in superfluous if each is not versions[-1]]
         await delete_versions(tree, [(file_id, each) for each in superfluous])

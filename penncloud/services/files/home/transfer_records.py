@@ -55,7 +55,7 @@ class Transfer(Stored, frozen=True, omit_defaults=True):
     state: Literal["copying", "taking", "published", "failed", "ended"] = "copying"
     files: int = 0  # copied so far
     copied_bytes: int = 0
-    has_copy: bool = False  # It has been published.
+    has_copy: bool = False  # Once it has ended: whether the copy was published.
     problem: str = ""  # why it has failed, or what it has left out
 
     @property
@@ -103,7 +103,7 @@ class TransferKey(NamedTuple):
 
 
 class StillRunning(FilesError):
-    """A transfer goes on in the background. `is_new`: this request has begun it."""
+    """A transfer continues in the background. `is_new` is false if an earlier request started it."""
 
     def __init__(self, transfer: Transfer, *, is_new: bool = False) -> None:
         self.is_new = is_new

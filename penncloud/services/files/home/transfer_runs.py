@@ -7,7 +7,7 @@
 4. A move erases the original, if the acting user owns it and the copy lacks nothing.
 
 The request does this itself for a while. A job takes over after that time, also if the request has crashed.
-Each write to the target is conditional on the version of the `Transfer`, so only one of them gets on.
+Each write to the target is conditional on the version of the `Transfer`, so only one of them continues.
 """
 
 from __future__ import annotations
@@ -450,7 +450,10 @@ class TransferRun:
             raise _OutOfTime
 
     async def _write(self, operations: Sequence[SubOperation], **changes: Any) -> None:
-        """Execute operations and change the transfer, if nobody else has. Raises Conflict, _TakenOver."""
+        """Execute operations in the target, and update the stored `Transfer` in the same mutation.
+
+        Raises _TakenOver if another server has updated it, and Conflict if another condition fails.
+        """
         column, changed = TRANSFERS[self._key.id], replace(self._transfer, **changes)
         try:
             fenced = [column.if_version(self._version), column.put(changed), *operations]

@@ -87,7 +87,7 @@ class Transfers:
         self._deadline: float | None = None
 
     def wait_at_most(self, wait_s: float) -> None:
-        """Leave the large transfers that take longer than this, from now on and together, to the job."""
+        """Set one deadline for all further transfers. After it, the job completes the large ones."""
         self._deadline = self._own.now() + wait_s
 
     async def move(
