@@ -87,7 +87,7 @@ def _detect_codec(tree: LocalTree) -> str:
 
 def _own_directories(arguments: argparse.Namespace) -> list[Path]:
     """Return the directories in which the selected cloud has data or keys on this machine."""
-    found = [get_cluster(arguments).tls_dir]
+    found: list[Path | str | None] = [get_cluster(arguments).tls_dir]
     files = []
     if arguments.config:
         files = [arguments.config]
