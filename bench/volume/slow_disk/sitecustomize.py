@@ -5,8 +5,11 @@ Put this directory in the PYTHONPATH of a server. All threads of a process share
 
 import errno
 import os
+import sys
 import threading
 import time
+from importlib.machinery import PathFinder
+from importlib.util import module_from_spec
 
 _SEEK_S = 0.012
 _BYTE_S = 0.007 / 1e6
@@ -32,5 +35,14 @@ def preadv(descriptor: int, buffers: list[bytearray], offset: int, flags: int = 
     return _preadv(descriptor, buffers, offset, flags)
 
 
+def _run_hidden_sitecustomize() -> None:
+    """Run the installation's own `sitecustomize`, which this file hides. It may add packages."""
+    others = [each for each in sys.path if each != os.path.dirname(__file__)]
+    spec = PathFinder.find_spec("sitecustomize", others)
+    if spec and spec.loader:
+        spec.loader.exec_module(module_from_spec(spec))
+
+
+_run_hidden_sitecustomize()
 os.pread = pread
 os.preadv = preadv  # type: ignore[assignment]
