@@ -63,6 +63,9 @@ PLAN_INTERVAL_S: Final = 0.5
 STABLE_AFTER_S: Final = 10.0
 # Writes wait while replicas move away from a full disk. If it is still full after this time, they fail.
 MAKE_ROOM_S: Final = 60.0
+# A replica that moves takes space on two disks, so the cloud counts as full only if it stays full so long.
+# This is shorter than the deadline of a write.
+FULL_AFTER_S: Final = 10.0
 MAX_IN_FLIGHT: Final = 256
 
 
@@ -107,6 +110,8 @@ class TabletManager:
         self._epoch_since: dict[int, tuple[int, float]] = {}
         self._plan_at = 0.0
         self._had_room_at = self._clock.seconds()
+        # When the cloud counts as full, unless space returns before. None while it has enough.
+        self._full_at: float | None = self._clock.seconds()
 
     def run_soon(self) -> None:
         """Run after a change."""
@@ -253,8 +258,21 @@ class TabletManager:
         tablet_bytes = (self._servers.advice or PlacementAdvice()).tablet_bytes
         if abs(space.tablet_bytes - tablet_bytes) > tablet_bytes / 8:
             tablet_bytes = space.tablet_bytes
+        is_full = self._stays_full(space, now)
         is_patient = now - self._had_room_at < MAKE_ROOM_S
-        return PlacementAdvice(tablet_bytes, space.can_make_room and is_patient)
+        return PlacementAdvice(tablet_bytes, is_patient and not is_full)
+
+    def _stays_full(self, space: Space, now: float) -> bool:
+        """Return whether no disk has been able to relieve another for FULL_AFTER_S."""
+        if space.can_make_room:
+            self._full_at = None
+            return False
+        if self._full_at is None:
+            self._full_at = now + FULL_AFTER_S
+        if now < self._full_at:
+            # The pauses between runs must not outlast the writes that wait.
+            self.run_soon()
+        return now >= self._full_at
 
     def _execute(self, step: Step, tablet: TabletRecord, observed: Observations) -> None:
         now = self._environment.now()

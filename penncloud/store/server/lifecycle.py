@@ -99,7 +99,9 @@ class ReplicaLifecycle:
         self._replicas.changed(driver)
         for part in found:
             range_ = TabletRange(part.tablet, part.lo, part.hi)
-            self._replicas.add(range_, part, promised_until)
+            half_driver = self._replicas.add(range_, part, promised_until)
+            # Reported as empty, its data would count as other files, which take room from replicas.
+            half_driver.measure()
         self.log.info(
             "split tablet {tablet} into {left} and {right} at version {version}",
             tablet=driver.id,
@@ -124,6 +126,9 @@ class ReplicaLifecycle:
                 await self._delete(tablet)
             elif driver.assignment is None and not driver.write_queue.is_storing:
                 await self._drop(driver)
+        if tablets:
+            # Until their space is free, the disk seems smaller, and the planner would move more away.
+            self._context.engine.reclaim()
 
     def _is_spared(self, tablet: int) -> bool:
         """Return whether to keep an interrupted copy for now.

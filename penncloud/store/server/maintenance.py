@@ -12,7 +12,7 @@ from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 from twisted.python.failure import Failure
 
-from penncloud.platform.errors import DiskError, PennCloudError
+from penncloud.platform.errors import DiskError
 from penncloud.store.server.context import ServerContext
 from penncloud.store.server.purger import Purger
 from penncloud.store.server.replica_driver import ReplicaDriver
@@ -147,15 +147,7 @@ class Maintenance:
         replicas = self._replicas
         for tablet in changed:
             driver = replicas.drivers.get(tablet)
-            if driver is None or driver.uninitialized:
-                continue
-            try:
-                estimate = self._engine.estimate(tablet)
-            except PennCloudError:
-                continue
-            driver.cell_bytes = estimate.cell_bytes
-            if driver.size_bytes != estimate.size_bytes:
-                driver.size_bytes = estimate.size_bytes
+            if driver is not None and driver.measure():
                 replicas.changed(driver)
         self._measured_revision = replicas.revision
 

@@ -447,6 +447,19 @@ class ReplicaDriver:
         else:
             self.log.failure("cannot send tablet {tablet}", failure, tablet=self.id)
 
+    def measure(self) -> bool:
+        """Estimate the size of the replica. Return whether it has changed."""
+        if self.uninitialized:
+            return False
+        try:
+            estimate = self._context.engine.estimate(self.id)
+        except PennCloudError:
+            return False
+        has_changed = self.size_bytes != estimate.size_bytes
+        self.size_bytes = estimate.size_bytes
+        self.cell_bytes = estimate.cell_bytes
+        return has_changed
+
     def checkpointed(self, state: TabletState) -> None:
         """Tell the replica about a new checkpoint that the engine has made."""
         log = self.replica.log

@@ -25,6 +25,8 @@ from penncloud.platform.environment import Environment
 from penncloud.rpc.errors import RpcError
 from penncloud.rpc.registration import (
     Assign,
+    DiskStatus,
+    PlacementAdvice,
     Propose,
     Proposed,
     ProposeSplit,
@@ -54,6 +56,7 @@ class FakeDisk:
     copies: dict[int, tuple[int, int] | None] = field(factory=dict)
     size_bytes: dict[int, int] = field(factory=dict)
     dropped: list[int] = field(factory=list)
+    status: DiskStatus | None = None
 
 
 class FakeStorage:
@@ -66,6 +69,7 @@ class FakeStorage:
         self.name = name
         self.disk = world.disks[name]
         self.assign = Assign(0, [])
+        self.advice = PlacementAdvice()
         self._learner_since: dict[tuple[int, str], float] = {}
         self._clock = environment.reactor
         self._proposing: set[int] = set()
@@ -77,6 +81,8 @@ class FakeStorage:
             identity("storage", role, role.port, environment.pid),
             on_assign=self._assigned,
             replicas=self._replicas,
+            disk=lambda: self.disk.status,
+            on_advice=self._advised,
         )
         self._loop = LoopingCall(self._run)
         self._loop.clock = environment.reactor
@@ -91,6 +97,9 @@ class FakeStorage:
 
     def _failed(self, failure: Failure) -> None:
         self.world.world.report_error(self.name, failure)
+
+    def _advised(self, advice: PlacementAdvice) -> None:
+        self.advice = advice
 
     def _assigned(self, assign: Assign) -> None:
         if assign.map_version < self.assign.map_version:

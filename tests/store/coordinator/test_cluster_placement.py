@@ -8,7 +8,8 @@ from typing import Any
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.rpc.errors import CallFailed
-from penncloud.rpc.registration import Proposed
+from penncloud.rpc.registration import DiskStatus, Proposed
+from penncloud.store.client.cluster_table import DEFAULT_DEADLINE_S
 from tests.store.coordinator.fake_storage import FakeCluster
 from tests.tiers import second_tier
 
@@ -169,3 +170,23 @@ class PlacementTests(SynchronousTestCase):
                 leader.kill(power=False, back_in_s=0.5)
         cluster.until(lambda: self._states(cluster).get("storage-3") == "drained", 120)
         cluster.until(cluster.is_complete)
+
+    def test_writes_wait_while_the_disks_are_briefly_full(self) -> None:
+        """Moving replicas take space twice. If none returns, writes are refused before their deadline."""
+        cluster = self._cluster(storages=4, tablets=4)
+
+        def set_free(free_bytes: int) -> None:
+            for name, disk in cluster.disks.items():
+                disk.size_bytes = dict.fromkeys(disk.copies, 10**8)
+                disk.status = DiskStatus(name, 10**9, free_bytes, reserve_bytes=10**7)
+
+        def do_writes_wait() -> bool:
+            return cluster.storage("storage-1").advice.can_make_room
+
+        for _ in range(2):
+            set_free(10**8)
+            cluster.until(do_writes_wait)
+            set_free(10**7)
+            cluster.run(8)
+            self.assertTrue(do_writes_wait())
+            cluster.until(lambda: not do_writes_wait(), DEFAULT_DEADLINE_S - 8 - 3)

@@ -15,7 +15,7 @@ from penncloud.store.server.node import StorageNode
 from penncloud.store.server.space import LARGE_BYTES, SMALL_BYTES, STORAGE_FULL
 from penncloud.store.wire.messages import Delete, Get, Missing, Ok, Put, Reply, Value
 from tests.harness.memory_disk import MemoryDisk
-from tests.store.server.servers import Servers
+from tests.store.server.servers import TABLET, Servers
 
 _CHUNK = random.Random(1).randbytes(1024 * 1024)
 
@@ -95,6 +95,20 @@ class FullDiskTests(SynchronousTestCase):
         self.start(servers := Servers(1))
         servers.hosts["s1"].disk.fill()
         self.check_only_uploads_fail()
+
+    def test_space_of_a_moved_replica_returns_at_once(self) -> None:
+        self.start(servers := Servers(3))
+        self.send_chunks(8)
+        coordinator, primary = servers.coordinator, servers.primary()
+        source = next(name for name in servers.hosts if name != primary)
+        disk = servers.hosts[source].disk
+        before = disk.free_bytes()
+        coordinator.excluded.add(source)
+        coordinator.dropped[source] = [TABLET]
+        coordinator.configure(TABLET, primary, [name for name in servers.hosts if name != source])
+        servers.until(lambda: TABLET not in servers.node(source).replicas.drivers)
+        servers.run(1)
+        self.assertGreater(disk.free_bytes() - before, 8 * len(_CHUNK))
 
     def test_smallest_large_value_is_refused(self) -> None:
         for size in (LARGE_BYTES, 2 * SMALL_BYTES):

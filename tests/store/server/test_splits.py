@@ -131,6 +131,13 @@ class SplitTests(SplitCase):
         self.check_cells(servers, written)
         self.assertLess(max(s.size_bytes for s in sizes), 3 * min(s.size_bytes for s in sizes))
 
+    def test_new_tablets_are_never_reported_as_empty(self) -> None:
+        servers = self.serve()
+        self.fill(servers)
+        reported = servers.coordinator.servers["s1"].tips
+        servers.until(lambda: {101, 102} <= reported.keys(), 30)
+        self.assertNotIn(0, [reported[101].size_bytes, reported[102].size_bytes])
+
     def test_writes(self) -> None:
         """Writes are delayed for less than a second, and none is lost."""
         servers = self.serve()
