@@ -177,7 +177,7 @@ class OldNameTests(SynchronousTestCase):
             for name in (OWNER, f"{OLD}-{OWNER}"):
                 answer = begin(_started(), evolve(login, user=name), request).finish()
                 self.assertEqual(answer.is_ok, name == OWNER, f"{name}: {request}")
-        for name, status in ((OWNER, 303), (f"{OLD}-{OWNER}", 200)):
+        for name, status in ((OWNER, 303), (f"{OLD}-{OWNER}", 403), ("unknown", 403)):
             visitor, request = (
                 _world().login(ANONYMOUS, OWN, ""),
                 f"POST /login name={name}&password={PASSWORD}",
