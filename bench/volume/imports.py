@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import resource
+import subprocess
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
@@ -34,16 +36,25 @@ def measure(run: Run, revision: Revision) -> Figures:
 
 
 def measure_rclone(run: Run) -> Figures:
+    unthrottled = _unthrottling_options()
     with new_rclone(run) as server:
 
         def call(command: str, source: Path) -> None:
-            # By default, rclone sends at most 100 requests a second.
-            options = ["--webdav-pacer-min-sleep=0", "--webdav-vendor=rclone", "--quiet"]
+            options = [*unthrottled, "--webdav-vendor=rclone", "--quiet"]
             if command == "check":
                 options.append("--size-only")
             rclone(server.url, command, str(source), f":webdav:{source.name}", *options)
 
         return _measure(run, server, partial(call, "copy"), partial(call, "check"))
+
+
+def _unthrottling_options() -> list[str]:
+    """Return the options that lift rclone's limit of 100 requests a second. Debian's has none."""
+    option = "--webdav-pacer-min-sleep"
+    if option in subprocess.check_output(["rclone", "help", "flags"], text=True):
+        return [f"{option}=0"]
+    print("This rclone sends at most 100 requests a second. Use a newer one.", file=sys.stderr)
+    return []
 
 
 def _measure(
