@@ -220,8 +220,8 @@ class DockerHost:
 
     def __init__(self, stack, lan, name):
         self.address = lan.add(name)
-        # For examples (RFC 9637). SPF needs a public address, and 2001:db8:: does not count as one.
-        self.ipv6 = f"3fff::{self.address.rpartition('.')[2]}"
+        # Unused since RFC 3701. SPF needs a public address, and those for examples do not count.
+        self.ipv6 = f"3ffe::{self.address.rpartition('.')[2]}"
         self._stack = stack
         # `ip netns exec` would hide the control groups.
         self._prefix = ("nsenter", f"--net=/run/netns/{lan.command_prefix(name)[-1]}")
@@ -246,7 +246,7 @@ class DockerHost:
             *options.split(),
             *("--bind-interfaces", "--listen-address=127.0.0.1"),
             f"--host-record={NAME},{self.address}",
-            "--txt-record=example.net,v=spf1 ip6:3fff::/64 -all",
+            "--txt-record=example.net,v=spf1 ip6:3ffe::/64 -all",
         )
         (self.clone / "resolv.conf").write_text("nameserver 127.0.0.1\n")
         return self.clone / "resolv.conf"
@@ -350,7 +350,7 @@ class DockerTestCase(SynchronousTestCase):
         self.stack.callback(self.lan.remove)
         build_images(*self.images)
         self.client_address = self.lan.add("client")
-        self.client_ipv6 = "3fff::1"
+        self.client_ipv6 = "3ffe::1"
         self._client = self.lan.command_prefix("client")
         run(*self._client, "ip", "address", "add", f"{self.client_ipv6}/64", "dev", "eth0", "nodad")
 

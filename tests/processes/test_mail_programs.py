@@ -61,8 +61,8 @@ class MailProgramTests(SynchronousTestCase):
         client.delete_messages([3])
         client.idle()
         self.cluster.kill(server.id)
-        client.idle_check(timeout=PATIENCE_S)  # returns when the connection is closed
         with self.assertRaises((IMAPClientAbortError, OSError)):
+            client.idle_check(timeout=PATIENCE_S)
             client.idle_done()
 
         client = self.log_in()

@@ -1,59 +1,17 @@
 """The cloud repairs damage from its backups, reports the rest, and lets owners clear it."""
 
-from datetime import UTC
-
-from penncloud.platform.i18n import tr
-from penncloud.services.backups.plan.agent_calls import BackupFailed
-from penncloud.services.backups.storage.planned import made_of
 from penncloud.services.base.text_index.index import INDEX_STATE
 from penncloud.services.chat.indexing import INDEX_ROWS, INDEXING
 from penncloud.services.chat.model import GENERAL_ID
 from penncloud.services.damage.cells import write_back
-from penncloud.services.damage.feature import DamageFeature
-from penncloud.services.damage.healing import repair
 from penncloud.services.damage.job import MAX_ATTEMPTS
-from penncloud.services.damage.report import CLEARED_KEPT_S, FOLLOW_DAMAGE
+from penncloud.services.damage.report import CLEARED_KEPT_S
 from penncloud.services.files.feature import FilesFeature
 from penncloud.services.files.history.trash import Trash
 from penncloud.services.files.tree.entries import ROOT, Item
 from tests.harness.chat import say
-from tests.services.damage.case import PHOTO, DamageCase
-
-
-class JobCase(DamageCase):
-    def setUp(self):
-        super().setUp()
-        self.feature = DamageFeature(self.cloud, self.run_repair)
-        self.attempts, self.is_target_away, self.again = 0, False, None
-
-    async def run_repair(self, plan):
-        self.attempts += 1
-        if self.is_target_away:
-            raise BackupFailed(tr("it is not mounted"))
-        await repair(self.cloud, self.repository, "(repair)")
-
-    def record_backup(self):
-        self.do(self.cloud.backup_plans.record_backup(made_of(self.repository, self.back_up())))
-
-    def poll(self):
-        """Run the job if a frontend would request it, and return whether it has."""
-        self.do(self.cloud.jobs.cancel(FOLLOW_DAMAGE))
-        self.do(self.feature.job.schedule_if_due())
-        is_due = self.do(self.cloud.jobs.find(FOLLOW_DAMAGE)) is not None
-        if is_due:
-            self.again = self.do(self.feature.job.run(""))
-        return is_due
-
-    def wait_for_next_run(self):
-        self.world.clock.advance(self.again - self.world.environment.now())
-        self.again = self.do(self.feature.job.run(""))
-
-    def findings(self):
-        return [(each.level, *each.details) for each in self.do(self.feature.findings())]
-
-    def told(self, user):
-        news = self.do(self.cloud.notifications.news(user)).notifications
-        return [f"{x.translated_title}. {x.text_in(UTC)}" for x in news if x.source == "damage"]
+from tests.services.damage.case import PHOTO
+from tests.services.damage.job_case import JobCase
 
 
 class ReportTests(JobCase):

@@ -13,7 +13,7 @@ from penncloud.services.damage.missing import record_missing
 from penncloud.services.files.tree.entries import ROOT, Item
 from penncloud.services.mail.storage.bodies import BODY_ROWS
 from tests.services.damage.case import PHOTO
-from tests.services.damage.test_job import JobCase
+from tests.services.damage.job_case import JobCase
 
 NAMED = [("bad", "alice: the file “a.jpg”")]
 
