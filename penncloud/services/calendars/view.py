@@ -188,7 +188,7 @@ class ShownOccurrence:
 
 @define
 class Change:
-    """A write of one object. `old` is None if it is created or was damaged, and `new` if it is deleted."""
+    """A write of one object. `old` is None for a new or damaged object. `new` is None for a deletion."""
 
     view: CalendarView[Edit]
     name: str

@@ -75,7 +75,7 @@ from penncloud.store.wire.limits import MAX_MUTATIONS
 
 @frozen
 class _LostObject:
-    """What the other cells tell about an object whose own cell is damaged or missing.
+    """The facts about a damaged or missing object that the other cells of its collection have.
 
     `header` lacks the UID, so `uids` has the cells that lead from a UID to the object.
     """

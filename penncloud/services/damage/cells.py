@@ -20,7 +20,7 @@ _READ_AT_ONCE: Final = 16
 
 
 async def list_cells(table: Table) -> dict[CellName, DamagedCell]:
-    """Return the damaged cells, and those that are known to be missing, which match no value."""
+    """Return the damaged cells and the cells known to be missing. No value matches a missing cell."""
     damage = await table.list_damage()
     cells = list(damage.cells)
     while damage.more and damage.cells and len(cells) < MAX_CELLS:

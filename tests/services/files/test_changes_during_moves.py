@@ -1,4 +1,4 @@
-"""Whatever is confirmed in a file or folder while it moves to another owner arrives there, as a save does."""
+"""A change that is confirmed while a file or folder moves to another owner reaches that owner."""
 
 from __future__ import annotations
 

@@ -202,7 +202,7 @@ def _list(path: Names, descriptor: int, model: os.stat_result | None) -> LocalFo
     folder = LocalFolder(path, os.fstat(descriptor).st_mtime)
     # The locale must not decide how names are read.
     names = (os.fsencode(x).decode(errors="surrogateescape") for x in os.listdir(descriptor))
-    # A name that has to be changed must not take the place of one that can stay.
+    # A corrected name must not displace a name that is valid as it is.
     for name in sorted(names, key=lambda x: (storable_name(x) != x, x)):
         try:
             _add_entry(folder, name, descriptor, model)
