@@ -112,6 +112,16 @@ class Throttle:
         row, column = self._counter(limit, key)
         await row.update(column, increase)
 
+    async def refund(self, limit: Limit, key: str) -> None:
+        """Take back an event that has proven legitimate. Call it at most once for each event."""
+
+        def decrease(stored: _Count | None) -> _Count:
+            count = self._current(limit, stored)
+            return replace(count, events=max(count.events - 1, 0))
+
+        row, column = self._counter(limit, key)
+        await row.update(column, decrease)
+
     async def forget(self, limit: Limit, key: str) -> None:
         """Delete the counter of a key that no longer exists."""
         row, column = self._counter(limit, key)

@@ -5,6 +5,7 @@ Such mail must contain nothing that the visitor (the "stranger") has typed.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Final
 
 from twisted.internet.interfaces import IReactorTime
@@ -12,6 +13,7 @@ from twisted.internet.interfaces import IReactorTime
 from penncloud.platform.connections.connection_table import client_key
 from penncloud.services.base.concurrency import KeyedLock, gather
 from penncloud.services.base.throttle import Limit, Throttle, TooManyAttempts
+from penncloud.store.table import Unavailable
 
 _HOUR_S: Final = 3600.0
 _DAY_S: Final = 24 * _HOUR_S
@@ -45,15 +47,7 @@ class StrangerMail:
         item: names the form, list or guest.
         client_address: the network address of the browser or mail server.
         """
-        mailbox = mailbox_of(recipient)
-        keys = {
-            PER_RECIPIENT_HOUR: mailbox,
-            PER_RECIPIENT: mailbox,
-            PER_CLIENT: client_key(client_address),
-            PER_ITEM: item,
-            PER_PURPOSE: "",
-        }
-        counters = [(limit, f"{purpose}/{key}") for limit, key in keys.items()]
+        counters = _counters(purpose, item, recipient, client_address)
         # A request that is refused here neither waits nor uses up the other limits.
         try:
             await gather(self._throttle.check(*each) for each in counters[:2])
@@ -63,6 +57,16 @@ class StrangerMail:
         async with self._counting.hold(purpose):
             for each in counters:
                 await self._throttle.take(*each)
+
+    async def refund(self, purpose: str, item: str, recipient: str, client_address: str) -> None:
+        """Stop counting an admitted mail, because its recipient has used the link or code in it.
+
+        Call it at most once for each mail, after the action has succeeded. It raises nothing.
+        """
+        with suppress(Unavailable):
+            async with self._counting.hold(purpose):
+                for each in _counters(purpose, item, recipient, client_address):
+                    await self._throttle.refund(*each)
 
     async def admit_awaited(self, item: str, recipient: str) -> None:
         """Count a notice that its recipient waits for, such as a spot from a waiting list.
@@ -79,6 +83,21 @@ class StrangerMail:
         await gather(self._throttle.check(*each) for each in counters)
         for each in counters:
             await self._throttle.take(*each)
+
+
+def _counters(
+    purpose: str, item: str, recipient: str, client_address: str
+) -> list[tuple[Limit, str]]:
+    """Return the counters of a mail. The first two are those of its recipient."""
+    mailbox = mailbox_of(recipient)
+    keys = {
+        PER_RECIPIENT_HOUR: mailbox,
+        PER_RECIPIENT: mailbox,
+        PER_CLIENT: client_key(client_address),
+        PER_ITEM: item,
+        PER_PURPOSE: "",
+    }
+    return [(limit, f"{purpose}/{key}") for limit, key in keys.items()]
 
 
 def mailbox_of(address: str) -> str:

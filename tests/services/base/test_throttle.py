@@ -30,6 +30,15 @@ class ThrottleTests(TestCase):
         await self.throttle.add(LIMIT, "a")
         await self.throttle.check(LIMIT, "a")
 
+    async def test_a_refund_makes_room_for_one_event_and_gives_no_credit(self) -> None:
+        await self.throttle.refund(LIMIT, "a")
+        for _ in range(3):
+            await self.throttle.take(LIMIT, "a")
+        await self.throttle.refund(LIMIT, "a")
+        await self.throttle.take(LIMIT, "a")
+        with self.assertRaises(TooManyAttempts):
+            await self.throttle.take(LIMIT, "a")
+
     async def test_all_servers_count_together(self) -> None:
         other = Throttle(self.table, lambda: self.wall_s)
         for throttle in (self.throttle, other, self.throttle):

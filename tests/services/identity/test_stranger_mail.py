@@ -29,6 +29,14 @@ class StrangerMailTests(SynchronousTestCase):
         self.clock.advance(3600)
         self.successResultOf(self.admit("ann@example.org"))
 
+    def test_mail_whose_link_was_used_counts_for_no_limit(self):
+        for _ in range(PER_CLIENT.events + 1):
+            self.successResultOf(self.admit("ann@example.org"))
+            self.successResultOf(self.mail.refund("forms", "item", "ann@example.org", "192.0.2.1"))
+        for _ in range(3):
+            self.successResultOf(self.admit("ann@example.org"))
+        self.failureResultOf(self.admit("ann@example.org"), TooManyAttempts)
+
     def test_simultaneous_notices_cannot_exceed_their_limit(self):
         def admit():
             return self.mail.admit_awaited("form", "ann@example.org")
