@@ -19,6 +19,9 @@ WORD_FONTS = [
     "Selawik-Bold.ttf",
 ]
 
+# The npm packages dictionary-NAME, which static/js/word/spelling/languages.js chooses from.
+DICTIONARIES = ("de", "de-ch", "en", "en-gb", "es", "fr")
+
 # For each folder of static/vendor/, its npm package, and where each file is in that package.
 # `license` in pyproject.toml and docs/decisions/dependencies.md name their licenses.
 LIBRARIES = {
@@ -52,11 +55,43 @@ LIBRARIES = {
         {
             "pdf.min.mjs": "legacy/build/pdf.min.mjs",
             "pdf.worker.min.mjs": "legacy/build/pdf.worker.min.mjs",
+            "pdf_viewer.mjs": "legacy/web/pdf_viewer.mjs",
+            "pdf_viewer.css": "legacy/web/pdf_viewer.css",
+            **{
+                f"images/{name}": f"legacy/web/images/{name}"
+                for name in ("cursor-editorFreeText.svg", "editor-toolbar-delete.svg")
+            },
+            # Browsers have no replacement for these fonts. Check boxes use the first one.
+            "fonts/FoxitDingbats.pfb": "standard_fonts/FoxitDingbats.pfb",
+            "fonts/FoxitSymbol.pfb": "standard_fonts/FoxitSymbol.pfb",
+            "fonts/LICENSE_FOXIT.txt": "standard_fonts/LICENSE_FOXIT",
             "wasm/jbig2.wasm": "wasm/jbig2.wasm",
             "wasm/openjpeg.wasm": "wasm/openjpeg.wasm",
             **{
                 f"wasm/LICENSE_{name}.txt": f"wasm/LICENSE_{name}"
                 for name in ("JBIG2", "OPENJPEG", "PDFJS_JBIG2", "PDFJS_OPENJPEG")
+            },
+        },
+    ),
+    "spelling": (
+        "hunspell-wasm",
+        {
+            **{
+                f"dist/{x}.js": f"dist/{x}.js"
+                for x in ("Hunspell", "Utf8", "Utilities", "WasmMemoryManager")
+            },
+            "wasm/hunspell.js": "wasm/hunspell.js",
+            "wasm/hunspell.wasm": "wasm/hunspell.wasm",
+            "LICENSE.txt": "COPYING.MPL",
+            "LICENSE_GPL_2.txt": "COPYING",
+            **{
+                f"dictionaries/{name}/{target}.txt": f"../dictionary-{name}/{source}"
+                for name in DICTIONARIES
+                for target, source in (
+                    ("affixes", "index.aff"),
+                    ("words", "index.dic"),
+                    ("LICENSE", "license"),
+                )
             },
         },
     ),
@@ -110,6 +145,7 @@ EDITOR_FILES = ("editor/libraries.mjs", "editor/LICENSE.txt")
 # What static/js/word/editor/ uses of the editor for Word files.
 WORD_MODULE = """
 export {createDocumentSearch, createDocxEditor, imageFilePastePlan} from "@docx-editor.dev/core/editor";
+export {acceptedOffsetFromText, acceptedTextRanges} from "@docx-editor.dev/core/editor";
 export {cellSelectionBetween, initializeHarfBuzz} from "@docx-editor.dev/core/layout";
 export {packagedFonts} from "@docx-editor.dev/fonts";
 export {createT, deepMerge, en, localizeDisabledReason} from "@docx-editor.dev/i18n";
