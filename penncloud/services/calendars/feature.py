@@ -145,7 +145,10 @@ class CalendarsFeature(Feature):
 
     def notification_source(self) -> Source:
         return CalendarNotifications(
-            self.calendars, self._common.cluster.domain, self._common.renamed.key
+            self.calendars,
+            self._common.cluster.domain,
+            self._common.renamed.key,
+            self.scheduling.awaits_response,
         )
 
     def offers(self) -> Sequence[object]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 from urllib.parse import unquote
 
@@ -74,6 +74,7 @@ class CalendarNotifications(Source):
     _calendars: Calendars
     _domain: str
     _key: Callable[[str], str]
+    _awaits_response: Callable[[CalendarView[BusyTimes], Item], Awaitable[bool]]
 
     async def current(
         self, user: str, stored: Sequence[Notification], settings: Settings
@@ -81,6 +82,7 @@ class CalendarNotifications(Source):
         stored = [replace(each, url=self._with_username(each.url)) for each in stored]
         checked = [x for x in stored if x.key.startswith(_BY_KEY) or _EVENTS in x.url]
         found, rows = [each for each in stored if each not in checked], list[bytes]()
+        response_urls: dict[str, str] = {}
         for view in await self._calendars.of(user) if checked else ():
             names = {x.key: name for x in checked if (name := _object_in(view, x)) is not None}
             own = [each for each in checked if each.key in names]
@@ -94,7 +96,11 @@ class CalendarNotifications(Source):
                 if not names[each.key] or self._applies(each, user, visible.get(names[each.key]))
             ]
             rows += [CALENDAR_ROWS.row(view.owner)] if own else []
-        return SourceNotifications(found, len(found), rows)
+            for each in own:
+                item = visible.get(names[each.key]) if each.kind == INVITATION.name else None
+                if item and await self._awaits_response(view, item):
+                    response_urls[each.key] = event_url(view, item.name, action="answer")
+        return SourceNotifications(found, len(found), rows, response_urls=response_urls)
 
     def _with_username(self, url: str) -> str:
         """Return the URL of a shared calendar's page with the owner's current name, as `event_url` does."""

@@ -66,7 +66,8 @@ def mount(app: Application, context: WebContext) -> None:
 def _today_card(events: EventLists) -> HomeCard:
     return HomeCard(
         lambda visit: events.today(visit.user, visit.zone, visit.day, visit.csrf),
-        "top",
+        "news",
+        position=-1,
         varies_with=lambda visit: (visit.day, visit.csrf),
         styles=("css/calendar.css",),
     )

@@ -170,6 +170,13 @@ class Scheduling:
         line = find_attendee(event, await self.addresses.own(view.owner, item.content))
         return answer_of(line) if line else ""
 
+    async def awaits_response(self, view: CalendarView[BusyTimes], item: Item) -> bool:
+        """Return whether an event is an open invitation that is known to be from its organizer."""
+        event = item.content.main
+        if UNPROVEN in item.notes or event.word("STATUS") == "CANCELLED":
+            return False
+        return await self.own_answer(view, item, event) == UNANSWERED
+
     async def can_restore(self, view: CalendarView[BusyTimes], item: Item) -> bool:
         """Return whether undoing an event's deletion would also put it back in the attendees' calendars.
 
