@@ -56,7 +56,7 @@ class AclCommands:
         name = _parse_name(command.arguments)
         command.arguments.end()
         access = await self._administered(name)
-        users = access.group.members if access.group else [self._user]
+        users = access.group.users if access.group else [self._user]
         await self._say(
             "ACL", name, *(x for one in users for x in (one, _text(_rights(access, one))))
         )

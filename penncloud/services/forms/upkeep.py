@@ -151,7 +151,7 @@ class FormMaintenance:
         creator = name_of(form.creator)
         if creator in group.members and await find_identity(table, creator) == form.creator:
             return [creator]
-        return group.managers or group.members[:_MAX_TOLD_MEMBERS]
+        return group.managers or group.users[:_MAX_TOLD_MEMBERS]
 
     async def _announce(self, user: str, form: Form, number: int) -> None:
         """Tell a user of new answers, unless an earlier notification is still unread."""

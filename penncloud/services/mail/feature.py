@@ -280,6 +280,8 @@ class MailFeature(Feature):
         await self.shared.follow_group(group)
 
     async def membership_changed(self, group: str, user: str, *, is_member: bool) -> None:
+        if is_guest(user):  # Guests have no mailbox. They get a group's mail at their own address.
+            return
         await self.shared.follow_member(group, user, is_member=is_member)
         if not is_member:
             await self.scheduling.follow_leaving_group(user)

@@ -117,7 +117,7 @@ class SharedMailboxes:
         if user and owner == user:
             return self.own(user)
         group = await find_group(self._common.table, owner)
-        if group is None or user not in group.members or not await self._has_or_had_one(group):
+        if group is None or not member_right(group, user) or not await self._has_or_had_one(group):
             raise NoSuchMailbox
         return MailboxAccess(self._mailbox(owner), user, group)
 
@@ -179,7 +179,7 @@ class SharedMailboxes:
         if group is None or not group.has_mailbox or await row.get(_ANNOUNCED):
             return
         pool = TaskPool(_MEMBERS_AT_ONCE)
-        for user in group.members:
+        for user in group.users:
             await pool.start(self._show, name, user)
         await pool.finish()
         with suppress(MailboxClosed):
