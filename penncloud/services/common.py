@@ -25,6 +25,7 @@ from penncloud.services.identity.administration import MAX_KEPT_BYTES, UserAdmin
 from penncloud.services.identity.cloud_space import CloudSpace
 from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.guests.guests import Guests
+from penncloud.services.identity.guests.members import GuestMembers
 from penncloud.services.identity.meetings import Meetings
 from penncloud.services.identity.presence import Presence
 from penncloud.services.identity.quotas import Quotas
@@ -144,6 +145,8 @@ class Common(IdentityServices):
             people=self.people,
             credential_issuer=self.credential_issuer,
             revocations=self.revocations,
+            migrations=self.migrations,
+            guest_members=GuestMembers(self.table, self.guests, self.migrations, self.audit),
             kept=RowCache("user_details", self.table, MAX_KEPT_BYTES, self.environment.now),
         )
 

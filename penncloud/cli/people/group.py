@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import argparse
+from collections.abc import Sequence
 from typing import Any, Final
 
 from penncloud.cli._cloud import change_cloud, with_cloud
 from penncloud.cli._cluster import (
     add_cluster_options,
+    add_url_option,
     get_optional_names,
     get_user_name,
     get_user_names,
@@ -28,7 +30,7 @@ from penncloud.platform.text.sizes import parse_quota, quota_with_unit, size_tex
 from penncloud.services.base.consequences import Action
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.administration import public_group
-from penncloud.services.identity.rows import TOGGLE_NAMES, TOGGLES
+from penncloud.services.identity.rows import TOGGLE_NAMES, TOGGLES, is_guest
 
 _OPTIONS: Final = {field: "--" + name.replace("_", "-") for field, name in TOGGLE_NAMES.items()}
 _LISTS: Final = {
@@ -51,8 +53,16 @@ def add_to(commands: Any) -> None:
         " deleted like a user, see `penncloud user delete`.",
     )
     add_delete_options(delete)
-    add = add_command(actions, "add", "add users to a group", _add)
-    remove = add_command(actions, "remove", "remove users from a group", _remove)
+    add = add_command(
+        actions,
+        "add",
+        "add users or guests to a group",
+        _add,
+        details="An address outside the cloud becomes a guest, who gets a link by mail.",
+        example="penncloud group add board ada chair@example.net",
+    )
+    add_url_option(add)
+    remove = add_command(actions, "remove", "remove users or guests from a group", _remove)
     add_dry_run_option(remove)
     list_ = add_command(actions, "list", "list groups with their members", _list)
     add_json_option(list_)
@@ -71,7 +81,7 @@ def _add_set_command(actions: Any) -> argparse.ArgumentParser:
     parser = add_command(
         actions,
         "set",
-        "give a group a folder, a mailbox, a channel or a calendar, or change its other settings",
+        "give a group a folder, a mailbox, a channel, a calendar or an address book, or change its settings",
         _set,
         details="Omitted settings keep their values. A list replaces the current one, and can be empty.",
         example="penncloud group set lab --folder --quota 50 --managers ada grace",
@@ -117,13 +127,19 @@ def _show(arguments: argparse.Namespace) -> int:
             return
         print(f"description: {group.description or '-'}")
         for field in ("members", *_LISTS):
-            print(f"{field}: {' '.join(map(cloud.renamed.username, getattr(group, field))) or '-'}")
+            print(f"{field}: {await _names(cloud, getattr(group, field))}")
         for field, option in _OPTIONS.items():
             print(f"{option.removeprefix('--')}: {'yes' if getattr(group, field) else 'no'}")
         quota = quota_with_unit(group.quota)
         print(f"quota: {quota}\nused: {size_text(used_bytes)}")
 
     return with_cloud(arguments, show)
+
+
+async def _names(cloud: Cloud, members: Sequence[str]) -> str:
+    """Return the usernames of members, and the addresses of guests, for a line of output."""
+    addresses = await cloud.guests.addresses(filter(is_guest, members))
+    return " ".join(addresses.get(x) or cloud.renamed.username(x) for x in members) or "-"
 
 
 def _create(arguments: argparse.Namespace) -> int:
@@ -139,6 +155,7 @@ def _add(arguments: argparse.Namespace) -> int:
     return change_cloud(
         arguments,
         lambda cloud, by: cloud.user_admin.add_members(by, name, cloud.renamed.keys(users)),
+        recipients=users,
     )
 
 
@@ -157,8 +174,7 @@ def _remove(arguments: argparse.Namespace) -> int:
 def _list(arguments: argparse.Namespace) -> int:
     async def show(cloud: Cloud) -> None:
         groups = [public_group(each) for each in await cloud.groups.all()]
-        username = cloud.renamed.username
-        rows = [(x.name, " ".join(map(username, x.members)) or "-", x.description) for x in groups]
+        rows = [(x.name, await _names(cloud, x.members), x.description) for x in groups]
         header = ("GROUP", "MEMBERS", "DESCRIPTION")
         print_list(arguments, header, rows, groups=groups)
 

@@ -157,7 +157,7 @@ def admission_of(client: Client, cloud: AdmissionSettings) -> Admission:
 
 
 def _routes_into_group(group: Group, cloud: AdmissionSettings) -> Iterator[Route]:
-    text = tr("Members of {group}: {names}", group=group.name, names=_names(group.members))
+    text = tr("Members of {group}: {names}", group=group.name, names=_names(group.users))
     yield Route("members", text)
     if group.managers:
         text = tr(

@@ -22,7 +22,7 @@ async def lost_applications(
     limited = [each for each in await clients.all() if group.identity in each.groups]
     if not limited:
         return
-    for user in action.leavers_of(group.name, group.members):
+    for user in action.leavers_of(group.name, group.users):
         if before := await find_standing(common, user):
             after = evolve(before, groups=[x for x in before.groups if x.name != group.name])
             for client in limited:

@@ -1,6 +1,7 @@
 """Meeting notes: a document that is attached to an event and shared with the event's audience.
 
-The audience is the attendees in this cloud, and the users who can change the event, except guests. Only
+The audience is the attendees in this cloud, and the users who can change the event. A guest belongs to it as
+a member of such a group, or as an outside attendee who has been given the notes (see `notes_guests`). Only
 the organizer's copy counts, because attendees can write anything into their own.
 """
 
@@ -28,7 +29,7 @@ from penncloud.services.calendars.notes_index import (
     names_with_key,
     owner_of,
 )
-from penncloud.services.calendars.scheduling.notes_rights import NotesRights
+from penncloud.services.calendars.scheduling.notes_rights import NotesRights, guests_with_notes
 from penncloud.services.calendars.scheduling.texts import title_of
 from penncloud.services.calendars.view import (
     AUTHOR,
@@ -148,14 +149,13 @@ class EventAudiences(AudienceSource):
         )
 
     async def includes(self, key: str, user: str) -> bool:
-        if is_guest(user):
-            return False
         people = await self._people(key)
         if user in people.attendees or (people.calendars and user == people.owner):
             return True
         for name in sorted({name for name, _, author in people.calendars if author in ("", user)}):
             with suppress(NoSuchCollection):
-                if (await self._calendars.open(user, people.owner + SEPARATOR + name)).can_write:
+                view = await self._calendars.open(user, people.owner + SEPARATOR + name)
+                if view.can_write and (view.is_of_own_group or not is_guest(user)):
                     return True
         return False
 
@@ -188,6 +188,8 @@ class EventAudiences(AudienceSource):
                 if INVITED not in item.notes:
                     people.calendars.add((calendar.name, calendar.id, item.notes.get(AUTHOR, "")))
                     users, groups = await self._rights.invited(item, people.owner)
-                    people.attendees |= users
+                    people.attendees |= users | guests_with_notes(item)
                     people.groups |= groups
+        for group in await self._common.groups.find_all(sorted(people.groups)):
+            people.attendees.update(group.guests)
         return people

@@ -32,7 +32,7 @@ async def meetings_of_group(common: Common, calendars: Calendars, name: str) -> 
     group = await find_group(common.table, name)
     if group is None:
         return
-    members = (group.before_lock or group).members[:_MAX_MEMBERS]
+    members = (group.before_lock or group).users[:_MAX_MEMBERS]
     async for item in _meetings_with(common, calendars, name, members):
         yield item
 

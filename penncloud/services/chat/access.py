@@ -4,7 +4,7 @@ Read: the members, and everybody if the channel is public.
 Edit: the same people, unless the channel is archived. They write messages, and add files and members.
 Manage: its managers, and administrators who can read it. They also manage an archived channel.
 
-A guest reads and writes only as a member of a private channel, and never manages or adds members.
+A guest reads and writes only as a member of a private channel or its group, and never manages or adds people.
 
 A use case takes an `Access[Read]`, and requires what it needs. Without any additional right, users can leave,
 remove their own webhooks and unsent files, and change the topic of their channels.
@@ -150,7 +150,7 @@ async def find_access(table: Table, user: Actor, channel_id: str) -> Access[Read
         (INFO, COUNT, DELETED_IDS, MEMBERS["" if user is SYSTEM else user])
     )
     channel = channel_in(info, channel_id)
-    if channel is None or (user is not SYSTEM and is_guest(user) and not channel.takes_guests):
+    if channel is None or (user is not SYSTEM and is_guest(user) and not channel.admits_guests):
         return None
     if user is SYSTEM or channel.is_general:
         is_member = True
@@ -210,7 +210,7 @@ async def group_members(table: Table, name: str) -> tuple[str, ...]:
 
 async def readers_among(table: Table, channel: Channel, users: list[str]) -> list[str]:
     """Return which of the given users may read a channel. Many users are checked in one read."""
-    if not channel.takes_guests:
+    if not channel.admits_guests:
         users = [each for each in users if not is_guest(each)]
     return await members_among(table, channel, users) if channel.is_private else users
 

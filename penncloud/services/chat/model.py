@@ -122,7 +122,13 @@ class Channel(Stored, frozen=True, omit_defaults=True):
 
     @property
     def takes_guests(self) -> bool:
+        """Whether guests can be added to this channel itself."""
         return self.is_private and self.has_own_members
+
+    @property
+    def admits_guests(self) -> bool:
+        """Whether guests can be among the members, also through the channel's group."""
+        return self.is_private and (self.has_own_members or bool(self.group))
 
     @property
     def has_own_members(self) -> bool:

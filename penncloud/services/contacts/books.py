@@ -1,5 +1,6 @@
 """Opens address books with a user's rights. Pages, the API, CardDAV and imports all go through here.
 
+A group owns address books like a user. Its members, except guests, open them under the key `GROUP~NAME`.
 A view has the collection as it was when the view was opened or last changed something.
 """
 
@@ -7,6 +8,7 @@ from __future__ import annotations
 
 import uuid
 from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import suppress
 from typing import Any, Final, Generic, cast
 from urllib.parse import quote
 
@@ -16,7 +18,7 @@ from attrs import define
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import tr, translate
 from penncloud.platform.scheduling.long_work import paced
-from penncloud.services.base.concurrency import both, retry_on_conflict
+from penncloud.services.base.concurrency import both, gather, retry_on_conflict
 from penncloud.services.base.edits import Base
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.records import TEXT, RowKind
@@ -33,6 +35,7 @@ from penncloud.services.collections.collections import (
     Entry,
     Header,
     Label,
+    NoSuchCollection,
     Put,
     StoredObject,
     etag_of,
@@ -56,14 +59,17 @@ from penncloud.services.contacts.people_cards import PEOPLE_KEY, PeopleCards, re
 from penncloud.services.contacts.vcard import Line, read_card
 from penncloud.services.formats.collation import name_order
 from penncloud.services.formats.folding import fold
+from penncloud.services.identity.grants import member_right
+from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.profiles import DIRECTORY_ROW
 from penncloud.services.identity.renamed_users import shown_name
+from penncloud.services.identity.rows import Group
 from penncloud.services.previews.renderer import Renderer
 from penncloud.store.table import SubOperation
 
 CONTACT_ROWS: Final = RowKind(
     "contacts/{owner}",
-    "The address books of a user.",
+    "The address books of a user or group.",
     includes=[COLLECTION_CELLS],
     is_counted=True,
 )
@@ -78,6 +84,8 @@ BIRTHDAYS: Final = JobKind(
 )
 MAX_TITLE_CHARS: Final = 100
 MAX_GROUPS: Final = 200
+_SEPARATOR: Final = "~"
+_DEFAULT_TITLE: Final = "Contacts"
 # The property of a collection with the name and size of each group in CATEGORIES, by `group_id`.
 _CATEGORIES: Final = "categories"
 # Begins the keys of `Label.notes` that have the title of a group card, and ends with its name.
@@ -89,7 +97,7 @@ Condition = Callable[[StoredObject | Entry | None], object]
 
 @define
 class AddressBook(Generic[Checked]):
-    """One of the user's address books, or the read-only directory of the cloud's users (`people`).
+    """An address book of the user or of a `group`, or the read-only directory of all users (`people`).
 
     The methods raise Unavailable, and those that write also NoSuchCollection.
     """
@@ -98,13 +106,20 @@ class AddressBook(Generic[Checked]):
     collection: Collection
     renderer: Renderer
     people: PeopleCards | None = None
+    group: Group | None = None
+    right: Right = Right.MANAGE
 
     @property
     def key(self) -> str:
-        return self.collection.name
+        return shared_key(self.collection) if self.group else self.collection.name
 
     @property
     def title(self) -> str:
+        if self.group and (self.collection.name, self.collection.title) == (
+            DEFAULT,
+            _DEFAULT_TITLE,
+        ):
+            return self.group.name
         return self.collection.title or self.key
 
     @property
@@ -112,11 +127,11 @@ class AddressBook(Generic[Checked]):
         """The `title` for pages. A default title is a translatable message."""
         if self.key == PEOPLE_KEY:
             return tr("People at {domain}", domain=self.title.rpartition(" ")[2])
-        return tr("Contacts") if (self.key, self.title) == (DEFAULT, "Contacts") else self.title
+        return tr("Contacts") if (self.key, self.title) == (DEFAULT, _DEFAULT_TITLE) else self.title
 
     @property
-    def right(self) -> Right:
-        return Right.READ if self.people else Right.MANAGE
+    def can_manage(self) -> bool:
+        return self.right >= Right.MANAGE
 
     @property
     def can_write(self) -> bool:
@@ -129,6 +144,10 @@ class AddressBook(Generic[Checked]):
     def require(self, level: type[Level]) -> AddressBook[Level]:
         """Check the user's permission level, and return `self` typed with that level. Raises NotAllowed."""
         refusal = tr("this address book lists the people of the cloud, and cannot be changed")
+        if self.group and self.can_write:
+            refusal = tr("only the managers of {group} can do this", group=self.group.name)
+        elif self.group:
+            refusal = tr("you can only read this address book")
         check_right(self.right, level, refusal)
         return cast("AddressBook[Level]", self)
 
@@ -295,9 +314,11 @@ class AddressBooks:
             feature="contacts",
             rows=CONTACT_ROWS,
             cleanup=CLEANUP,
-            default_title="Contacts",
+            default_title=_DEFAULT_TITLE,
             uncount=self._uncount,
         )
+        self._table = common.table
+        self._groups = common.groups
         self._renderer = Renderer(common.environment.reactor)
         self._people = PeopleCards(
             DIRECTORY_ROW.open(common.table),
@@ -314,9 +335,26 @@ class AddressBooks:
         return _counted(contents.collection, summaries, ())
 
     async def of(self, user: str) -> list[AddressBook[Read]]:
-        """Return the user's own address books, followed by the directory of the cloud's users."""
-        own, people = await both(self.own(user), self.open(user, PEOPLE_KEY))
-        return [*own, people]
+        """Return the address books of `with_cards`, followed by the directory of the cloud's users."""
+        books, people = await both(self.with_cards(user), self.open(user, PEOPLE_KEY))
+        return [*books, people]
+
+    async def with_cards(self, user: str) -> list[AddressBook[Read]]:
+        """Return the user's own address books, followed by those of the user's groups."""
+        own, names = await both(self.own(user), self._groups.candidates(user))
+        groups = [each for each in await self._groups.find_all(names) if _right_in(each, user)]
+        found = await gather(self.collections.all(each.name) for each in groups)
+        shared = [
+            self._of_group(group, each, user)
+            for group, collections in zip(groups, found, strict=True)
+            for each in collections
+        ]
+        taken = {each.key for each in own}
+        return [*own, *(each for each in shared if each.key not in taken)]
+
+    def _of_group(self, group: Group, collection: Collection, user: str) -> AddressBook[Read]:
+        right = _right_in(group, user)
+        return AddressBook(self.collections, collection, self._renderer, group=group, right=right)
 
     async def own(self, user: str) -> list[AddressBook[Manage]]:
         """Return the default address book, and then the others by their titles."""
@@ -330,20 +368,47 @@ class AddressBooks:
         return AddressBook(self.collections, collection, self._renderer)
 
     async def open(self, user: str, key: str) -> AddressBook[Read]:
-        """Return the user's address book with this key, or the directory. Raises NoSuchCollection."""
+        """Return the address book that a user sees under this key. Raises NoSuchCollection."""
         if key == PEOPLE_KEY:
+            people = await self._people.collection()
             return AddressBook(
-                self.collections, await self._people.collection(), self._renderer, self._people
+                self.collections, people, self._renderer, self._people, right=Right.READ
             )
-        return AddressBook(self.collections, await self.collections.get(user, key), self._renderer)
+        # A user's own key can have the separator too, if an app has chosen it.
+        with suppress(NoSuchCollection):
+            return AddressBook(
+                self.collections, await self.collections.get(user, key), self._renderer
+            )
+        group = await self._group_in(key)
+        if group is None or not _right_in(group, user):
+            raise NoSuchCollection(tr("“{name}” does not exist", name=key))
+        name = key.partition(_SEPARATOR)[2]
+        return self._of_group(group, await self.collections.get(group.name, name), user)
+
+    async def _group_in(self, key: str) -> Group | None:
+        owner, separator, _ = key.partition(_SEPARATOR)
+        return await find_group(self._table, owner) if separator else None
 
     async def create(self, user: str, key: str = "", **settings: Any) -> AddressBook[Manage]:
         """Create an address book, see `AddressBook.update`. Raises BadCollection."""
-        if key == PEOPLE_KEY:
+        # The app of a former member must not create a private copy that hides the group's book later.
+        if key == PEOPLE_KEY or await self._group_in(key):
             raise CollectionExists(tr("“{key}” exists already", key=key))
         settings["properties"] = without_categories(settings.get("properties", {}))
         created = await self.collections.create(user, key, **_checked(settings))
         return AddressBook(self.collections, created, self._renderer)
+
+
+def _right_in(group: Group, user: str) -> Right:
+    """Return a user's right to the address books of a group. Guests have none."""
+    if not group.has_address_book:
+        return Right.NONE
+    return Right.MANAGE if user in group.editing_managers else member_right(group, user)
+
+
+def shared_key(book: Collection) -> str:
+    """Return the key under which the members of a group see one of its address books."""
+    return f"{book.owner}{_SEPARATOR}{book.name}"
 
 
 def _categories(book: Collection) -> dict[str, tuple[str, int]]:

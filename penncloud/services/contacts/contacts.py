@@ -135,7 +135,9 @@ class Contacts:
         moved = await self._save(
             evolve(contact, book=book, name=name, etag=""), contact.fields, None
         )
-        await source.delete(contact.name, partial(_check_etag, contact.etag), is_final=True)
+        # For the other members of a group it is a deletion, which they can undo.
+        is_final = source.group is None or source.collection.owner == book.collection.owner
+        await source.delete(contact.name, partial(_check_etag, contact.etag), is_final=is_final)
         return moved
 
     async def delete(self, contact: Contact) -> None:
@@ -156,9 +158,9 @@ class Contacts:
 
     async def undo(self, user: str, key: str, name: str) -> Contact:
         """Restore a contact that has just been deleted. Raises NoSuchContact, CannotRestore."""
-        book = await self._books.open(user, key)
+        book = (await self._books.open(user, key)).require(Edit)
         if not await book.objects([name]):
-            trash = self._books.collections.trash(user)
+            trash = self._books.collections.trash(book.collection.owner)
             if trashed := await trash.last_named(book.collection.id, name):
                 with suppress(NotInTrash):
                     await ContactBin(self._books).restore(user, trashed.key)
@@ -166,7 +168,7 @@ class Contacts:
 
     async def with_address(self, user: str, address: str) -> tuple[str, str] | None:
         """Return the key of the address book and the name of a contact with a mail address."""
-        books, prefix = await self._books.own(user), mail_key(address)
+        books, prefix = await self._books.with_cards(user), mail_key(address)
         pages = await gather(x.stored().index_after(prefix, "", 1) for x in books)
         return next(
             ((x.key, page[0][1]) for x, page in zip(books, pages, strict=True) if page), None

@@ -37,6 +37,7 @@ from penncloud.services.contacts.books import (
     AddressBook,
     AddressBooks,
     contact_path,
+    shared_key,
 )
 from penncloud.services.contacts.contacts import Contacts
 from penncloud.services.contacts.dates import split_date
@@ -98,7 +99,11 @@ class ContactsFeature(Feature):
         )
 
     def offers(self) -> Sequence[object]:
-        return (ObjectFinder(self.books.collections, _url_of, _label_of),)
+        return (ObjectFinder(self.books.collections, self._url_of, _label_of),)
+
+    async def _url_of(self, book: Collection, name: str) -> str:
+        is_of_group = await self._groups.find_all([book.owner])
+        return contact_path(shared_key(book) if is_of_group else book.name, name)
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
         return {CLEANUP: self._clean_up, BIRTHDAYS: self.copy_birthdays}
@@ -112,7 +117,7 @@ class ContactsFeature(Feature):
 
     async def copy_birthdays(self, owner: str) -> None:
         if await self._groups.find_all([owner]):
-            return  # Its members cannot open the address books that a group inherits.
+            return  # A group has no calendar of birthdays.
         found = set[tuple[str, int, int, int]]()
         for book in await self.books.own(owner):
             entries = book.stored().index(BIRTHDAY_CODEC, BY_BIRTHDAY, f"{BY_BIRTHDAY}~")
@@ -133,7 +138,7 @@ class ContactsFeature(Feature):
         return Found([_result(each) for each in found[:limit]], len(found) > limit)
 
     async def _find(self, user: str, text: str) -> Listing:
-        return await search_contacts(await self.books.own(user), text, MAX_CANDIDATES)
+        return await search_contacts(await self.books.with_cards(user), text, MAX_CANDIDATES)
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         taken = set[str]()
@@ -182,10 +187,6 @@ class ContactsFeature(Feature):
 
     async def repair_restored(self, row: bytes) -> None:
         await self.books.collections.repair_restored(row.decode().partition("/")[2])
-
-
-async def _url_of(book: Collection, name: str) -> str:
-    return contact_path(book.name, name)
 
 
 def file_stem(title: str) -> str:

@@ -63,7 +63,7 @@ async def find_contacts(
 ) -> Listing:
     """Return a page of the contacts that match `text`, or of all contacts if it is empty.
 
-    `books` are the user's own address books, or only the directory of the cloud's users.
+    `books` are address books with cards, or only the directory of the cloud's users.
     """
     position, has_label, _ = after.partition(_BEFORE_LABEL)
     # A list that has begun in the order of the index continues in it.

@@ -1,4 +1,4 @@
-"""The trash of contacts, their groups and address books. Only their owner sees it."""
+"""The trash of contacts, their groups and address books. Those who can edit an address book see it."""
 
 from __future__ import annotations
 
@@ -21,11 +21,13 @@ from penncloud.services.contacts.books import (
     AddressBook,
     AddressBooks,
     contact_path,
+    shared_key,
 )
 from penncloud.services.contacts.fields import NO_NAME, fields_of, is_group
 from penncloud.services.contacts.groups import CardGroups, group_titles
 from penncloud.services.contacts.index import group_id, put_of
 from penncloud.services.contacts.vcard import read_card
+from penncloud.services.identity.grants import may_purge
 from penncloud.services.identity.quotas import QuotaExceeded
 
 _KINDS: Final = {
@@ -41,8 +43,14 @@ class ContactBin(CollectionBin):
         self._books = books
 
     async def places(self, user: str) -> list[Place]:
-        books = await self._books.own(user)
-        return [Place(user, HOME), *(Place(user, x.collection.id, x.shown_title) for x in books)]
+        books = [each for each in await self._books.with_cards(user) if each.can_write]
+        managed = dict.fromkeys(each.collection.owner for each in books if each.can_manage)
+        places = [Place(owner, HOME) for owner in managed]
+        for book in books:
+            can_remove = book.group is None or may_purge(book.group, user)
+            owner, title = book.collection.owner, book.shown_title
+            places.append(Place(owner, book.collection.id, title, can_remove=can_remove))
+        return places
 
     async def describe(
         self, user: str, places: Places, entries: Sequence[Trashed]
@@ -74,20 +82,22 @@ class ContactBin(CollectionBin):
         existing = await group_titles(book)
         await book.change([put], (), trashed.take_operations())
         if is_group(card):
-            return Restored(_book_path(collection))
+            return Restored(_book_path(user, collection))
         remarks = [
             tr("The group “{group}” no longer existed, and was created again.", group=each)
             for each in fields_of(card).groups
             if group_id(each) not in existing
         ]
         rejoined = await _rejoin_groups(book, trashed)
-        return Restored(contact_path(book.key, stored.name), (*remarks, *rejoined))
+        return Restored(
+            contact_path(_key_for(user, collection), stored.name), (*remarks, *rejoined)
+        )
 
     async def restore_collection(
         self, user: str, trashed: Trashed, access: Keys[str] = ()
     ) -> Restored:
         await self.collections.jobs.expect_change(BIRTHDAYS, trashed.owner)
-        return Restored(_book_path(await self.collections.restore(trashed)))
+        return Restored(_book_path(user, await self.collections.restore(trashed)))
 
 
 async def _rejoin_groups(book: AddressBook[Edit], trashed: Trashed) -> list[str]:
@@ -114,5 +124,9 @@ async def _rejoin_groups(book: AddressBook[Edit], trashed: Trashed) -> list[str]
     return remarks
 
 
-def _book_path(collection: Collection) -> str:
-    return f"/contacts?{urlencode({'book': collection.name})}"
+def _key_for(user: str, collection: Collection) -> str:
+    return collection.name if collection.owner == user else shared_key(collection)
+
+
+def _book_path(user: str, collection: Collection) -> str:
+    return f"/contacts?{urlencode({'book': _key_for(user, collection)})}"

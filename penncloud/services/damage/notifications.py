@@ -98,5 +98,5 @@ async def _people_of(common: Common, owner: str) -> Sequence[str]:
     if not owner:
         return ()
     if group := await find_group(common.table, owner):
-        return group.managers or group.members
+        return group.managers or group.users
     return (owner,) if await common.accounts.exists(owner) else ()

@@ -420,12 +420,12 @@ class Sharing:
             if new and not terms[name].has_expired(now):
                 recipients = sorted(set(new) - told)
                 await notify_of_share(self._common, user, recipients, stored)
-                if is_guest(name):
+                for guest in filter(is_guest, recipients if is_group and sends_mail else [name]):
                     url = Address(origin.owner, stored.id).url
                     details = _details((await self._common.people.get(user)).label, terms[name])
-                    await guests.tell(user, name, stored.name, url, details=details)
-                elif sends_mail:
-                    await self._send_notices(user, recipients, stored, terms[name])
+                    await guests.tell(user, guest, stored.name, url, details=details)
+                if sends_mail and (mailed := [x for x in recipients if not is_guest(x)]):
+                    await self._send_notices(user, mailed, stored, terms[name])
                 told.update(recipients)
 
     async def delete_share(self, user: str, share_id: str) -> None:

@@ -24,7 +24,14 @@ from penncloud.services.identity.invitations import INVITATION_ROW
 from penncloud.services.identity.renamed_users import AccountNames
 from penncloud.services.identity.rows import DELETION_ROW, DELETIONS, GROUP_ROW, Group
 
-_SWITCHES: Final = ("has_folder", "has_mailbox", "has_channel", "has_calendar", "is_list")
+_SWITCHES: Final = {
+    "has_folder": "folder",
+    "has_mailbox": "mailbox",
+    "has_channel": "channel",
+    "has_calendar": "calendar",
+    "has_address_book": "address book",
+    "is_list": "list",
+}
 
 
 async def was_deleted(comparison: Comparison, name: str) -> bool:
@@ -69,7 +76,7 @@ async def _group(cell: Difference[Group]) -> Group | None:
         text = f"Mail to {name} does not go to {ended}."
         if cell.comparison.keeps_closed("forwarding", name, text):
             group = stricter(group, present, "outside")
-    texts = {x: f"The {x.partition('_')[2]} of {name} stays switched off." for x in _SWITCHES}
+    texts = {field: f"The {x} of {name} stays switched off." for field, x in _SWITCHES.items()}
     texts["members_only"] = f"{name} still accepts mail only from members."
     settings = replace(present, outside=group.outside)
     return cell.comparison.restrict(group, settings, "setting", name, texts)

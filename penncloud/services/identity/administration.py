@@ -22,6 +22,8 @@ from penncloud.platform.text.sizes import quota_with_unit
 from penncloud.services.base.audit.log import AuditLog
 from penncloud.services.base.consequences import MailChoice
 from penncloud.services.base.edits import NO_BASE, Base, values_of
+from penncloud.services.base.legacy import NEW_FORMATS
+from penncloud.services.base.migrations import Migrations
 from penncloud.services.base.records import AccountKey, RowCache
 from penncloud.services.base.rights import SYSTEM, NotAllowed
 from penncloud.services.formats.times import utc_time
@@ -30,15 +32,17 @@ from penncloud.services.identity.accounts import (
     ADMIN,
     Account,
     Accounts,
+    BadName,
     NoSuchAccount,
     account_in,
-    check_not_foreign,
     get_account,
     is_valid_name,
 )
 from penncloud.services.identity.cloud_settings import CloudSettings
 from penncloud.services.identity.credentials import LAST_LOGIN
 from penncloud.services.identity.groups import BadGroup, Groups, NoSuchGroup
+from penncloud.services.identity.guests.members import GuestMembers
+from penncloud.services.identity.guests.recipients import is_outsider
 from penncloud.services.identity.invitations import Invitations
 from penncloud.services.identity.logins.app_passwords import NewAppPassword
 from penncloud.services.identity.logins.authentication import Authenticator
@@ -60,6 +64,7 @@ from penncloud.store.table import Table
 MAX_KEPT_BYTES: Final = 4 * 1024 * 1024
 _CONCURRENT_READS: Final = 50
 _NAMES_IN_ENTRY: Final = 50
+_ROLES: Final = ("readers", "managers")
 
 
 class OwnAccount(PennCloudError):
@@ -120,6 +125,7 @@ _Settings: Any = msgspec.defstruct("Settings", _SETTINGS, kw_only=True, rename=G
 class UserGroup(_Settings, frozen=True):  # type: ignore[misc, call-arg]
     """A group of users, which is also a mail address.
 
+    A member whose name begins with `_` is a guest.
     `readers` cannot change what the group owns, and `managers` add and remove members; both are members.
     `outside` are addresses that only get its mail. With `members_only`, it accepts mail only from members.
     `quota_bytes` is null for the default of the cloud, and 0 for no limit.
@@ -189,6 +195,8 @@ class UserAdministration:
     _people: People
     _credential_issuer: CredentialIssuer
     _revocations: Revocations
+    _migrations: Migrations
+    guest_members: GuestMembers
     _kept: RowCache[tuple[str, int], UserDetails | None]  # by name and default quota
 
     async def user(self, name: str) -> UserDetails:
@@ -393,8 +401,10 @@ class UserAdministration:
     async def create_group(
         self, actor: str, name: str, description: str = "", members: Collection[str] = ()
     ) -> Group:
+        members = await self.guest_members.invite(actor, members)
         group = await self._groups.create(name, description, members)
-        await self._audit.record(actor, "create group", name, _difference((), group.members))
+        await self._audit.record(actor, "create group", name, await self._members_change((), group))
+        await self.guest_members.welcome((), group)
         return group
 
     async def update_group(
@@ -410,7 +420,10 @@ class UserAdministration:
                     tr("“{text}” is not an email address outside this cloud.", text=each[:100])
                 )
         old = await self._groups.get(name)
-        group = await self._groups.update(name, base, **changes)
+        if changes.get("has_address_book"):  # The previous release would tell apps that it is gone.
+            await self._migrations.require_finalized(NEW_FORMATS)
+        roles = {x: await self._role_holders(changes[x]) for x in _ROLES if x in changes}
+        group = await self._groups.update(name, base, **{**changes, **roles})
         before, after = (msgspec.to_builtins(public_group(each)) for each in (old, group))
         if changed := [key for key in after if before[key] != after[key]]:
             details = "; ".join(
@@ -421,27 +434,50 @@ class UserAdministration:
 
     async def set_members(self, actor: str, name: str, users: Collection[str]) -> Group:
         old = await self._groups.get(name)
-        group = await self._groups.set_members(name, users)
-        details = _difference((*old.members, *old.outside), (*group.members, *group.outside))
+        group = await self._groups.set_members(name, await self.guest_members.invite(actor, users))
+        details = await self._members_change(old.members, group)
         await self._audit.record(actor, "save group", name, details)
+        await self.guest_members.welcome(old.members, group)
         return group
+
+    async def _members_change(self, old: Collection[str], group: Group) -> str:
+        logged = self.guest_members.logged_names
+        return _difference(await logged(old), await logged(group.members))
+
+    async def _role_holders(self, names: Collection[str]) -> list[str]:
+        try:
+            return await self.guest_members.stored_names(names)
+        except BadName:
+            return list(names)  # `Groups.update` names the one who is not a member.
 
     async def add_members(
         self, actor: str, name: str, users: Sequence[str], *, is_delegated: bool = False
     ) -> Group:
+        """Add users to a group. An administrator can also add guests, by their addresses.
+
+        Raises UpgradePending for a guest.
+        """
+        old = await self._groups.get(name) if any(map(is_outsider, users)) else None
+        if old and not is_delegated:
+            users = await self.guest_members.invite(actor, users)
+        elif old:
+            # A guest gets the group's mail, and all that others have shared with the group.
+            raise NoSuchAccount(tr("Only an administrator can add guests to a group."))
         group = await self._groups.add(name, *users, is_delegated=is_delegated)
-        for some in chunks(users, _NAMES_IN_ENTRY):
+        for some in chunks(await self.guest_members.logged_names(users), _NAMES_IN_ENTRY):
             await self._audit.record(actor, f"add {', '.join(some)} to group", name)
+        if old:
+            await self.guest_members.welcome(old.members, group)
         return group
 
     async def remove_members(
         self, actor: str, name: str, users: Sequence[str], *, is_delegated: bool = False
     ) -> Group:
-        """Remove users from a group. Raises BadName for an address in another domain."""
-        for user in users:
-            check_not_foreign(user)
+        """Remove users or guests from a group. Raises BadName for an outside address that is no guest's."""
+        users = await self.guest_members.stored_names(users)
         group = await self._groups.remove(name, *users, is_delegated=is_delegated)
-        await self._audit.record(actor, f"remove {', '.join(users)} from group", name)
+        logged = await self.guest_members.logged_names(users)
+        await self._audit.record(actor, f"remove {', '.join(logged)} from group", name)
         return group
 
 
@@ -473,7 +509,7 @@ class OwnGroups:
     async def check_removal(self, name: str, user: str) -> Group:
         """Return the group if the user may remove a member from it. Raises NotAllowed, BadName."""
         group = await self._managed(name)
-        check_not_foreign(user)
+        await self._admin.guest_members.stored_names([user])
         if user in group.managers:
             raise NotAllowed(tr("Only an administrator can remove a manager."))
         return group
@@ -481,6 +517,7 @@ class OwnGroups:
     async def remove_member(self, name: str, user: str) -> Group:
         """Remove a member from a group that the user manages. Raises NotAllowed, BadName."""
         group = await self.check_removal(name, user)
+        [user] = await self._admin.guest_members.stored_names([user])
         if user not in group.members:
             return group  # `user` can be any string, which must not reach the audit log.
         return await self._admin.remove_members(self._user, name, [user], is_delegated=True)

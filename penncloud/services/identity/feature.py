@@ -13,6 +13,7 @@ from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.base.declarations import (
     ExportedFile,
     Feature,
+    GuestItem,
     Inheritance,
     json_file,
     small_file,
@@ -195,6 +196,14 @@ class IdentityFeature(Feature):
     async def group_changed(self, name: str) -> None:
         await self._services.people.follow(name)
 
+    async def reached(self, guest: str) -> Sequence[GuestItem]:
+        names = await self._services.groups.of(guest)
+        return [GuestItem(each, f"/account/groups/{each}", "people") for each in names]
+
+    async def promote_guest(self, guest: str, user: str) -> None:
+        await self._services.groups.forget(guest, user)
+        await self.delete(guest)
+
     async def end_administration(self, user: str) -> Mapping[str, int]:
         return {"invitations": await self._services.invitations.delete_of(user)}
 
@@ -207,6 +216,7 @@ class IdentityFeature(Feature):
                 "address": guest.address,
                 "created": utc_time(guest.created),
                 "profile": await self._services.people.get(owner),
+                "groups": await self._services.groups.of(owner),
                 "sessions": await USER_ROWS.open(self._table, owner).values(SESSIONS),
             }
             yield json_file("guest.json", without_unknown(fields))
@@ -262,10 +272,10 @@ class IdentityFeature(Feature):
         return Inheritance(deleted=(trc("data of a deleted account", "memberships"),))
 
     async def delete(self, owner: str) -> None:
+        await self._services.groups.forget(owner)
         if is_guest(owner):  # The removal of a guest deletes the row itself, as its last step.
             await self._services.grants.delete(owner)
             return
-        await self._services.groups.forget(owner)
         await self._services.invitations.delete_of(owner)
         await delete_app_logins(self._table, owner)
         await forget_link(self._table, owner)

@@ -62,7 +62,7 @@ from penncloud.services.identity.accounts import (
 from penncloud.services.identity.audiences import AUDIENCE, Audiences
 from penncloud.services.identity.group_changes import AccessStamp, read_group_states
 from penncloud.services.identity.groups import Groups, find_group, group_members
-from penncloud.services.identity.rows import Group, find_guest
+from penncloud.services.identity.rows import Group, find_guest, is_guest
 from penncloud.store.table import Conflict, SubOperation, Table, Unavailable
 
 MAX_GRANTS: Final = 1000
@@ -79,7 +79,14 @@ class CannotGrant(PennCloudError):
 
 
 def member_right(group: Group | None, user: str) -> Right:
-    """Return the access level that group membership gives a user to the group's items."""
+    """Return the access level that group membership gives a user to the group's items.
+
+    It is `NONE` for guests, so that they get nothing by default. Their rights come only from `Grants`.
+    """
+    return Right.NONE if is_guest(user) else _role_right(group, user)
+
+
+def _role_right(group: Group | None, user: str) -> Right:
     if group is None or user not in group.members:
         return Right.NONE
     return Right.READ if user in group.readers else Right.EDIT
@@ -256,8 +263,8 @@ class Grants:
     async def right(self, feature: str, owner: str, item: str, user: str) -> Right:
         """Return a user's access level for an item. The user's own items need no read.
 
-        Members have `member_right` to what a group owns. Grants do not apply while their owner is suspended,
-        or is a group that has the feature switched off.
+        Members, including guests, can edit what a group owns, unless they are its readers. Grants do not
+        apply while their owner is suspended, or is a group that has the feature switched off.
         """
         return (await self.access(feature, owner, item, user)).right
 
@@ -279,7 +286,7 @@ class Grants:
         group = await find_group(self._table, owner)
         if self._is_switched_off(feature, group):
             return Access()
-        return Access(member_right(group, user), grants)
+        return Access(_role_right(group, user), grants)
 
     async def has_grants(self, feature: str, owner: str, item: str) -> bool:
         row, given = self._open(feature, owner)
@@ -331,7 +338,7 @@ class Grants:
         joined = {name: each for name, each in found.items() if user in each.members}
         rights: dict[tuple[str, str], Access] = {}
         for owner in items:
-            right = Right.MANAGE if owner == user else member_right(joined.get(owner), user)
+            right = Right.MANAGE if owner == user else _role_right(joined.get(owner), user)
             rights |= {(owner, item): Access(right) for item in items[owner]}
         for grant in grants:
             applies = not grant.is_group or grant.grantee in joined or grant in included
@@ -605,9 +612,10 @@ class Grants:
     async def copy_received(self, feature: str, guest: str, user: str) -> list[Grant]:
         """Copy a guest's received grants, with their terms, to a user, and return them.
 
-        The user's existing grants are kept.
+        The user's existing grants are kept. Those to the guest's groups follow from the memberships.
         """
-        grants = [each for each in await self.received(feature, guest) if each.owner != user]
+        received = await self.received(feature, guest)
+        grants = [each for each in received if each.owner != user and not each.is_group]
         for grant in grants:
             if await self._find(feature, grant.owner, grant.item, user) is None:
                 await self._put(feature, msgspec.structs.replace(grant, grantee=user))

@@ -32,6 +32,7 @@ from penncloud.services.identity.accounts import (
     check_not_reserved,
     find_account,
     get_account,
+    is_person_name,
     is_valid_name,
 )
 from penncloud.services.identity.cloud_settings import find_renamed
@@ -40,7 +41,9 @@ from penncloud.services.identity.rows import (
     GROUP_ROW,
     GROUPS,
     Group,
+    find_guest,
     find_name,
+    is_guest,
     read_all_groups,
     read_group,
     read_groups,
@@ -63,6 +66,7 @@ FOLLOW_MEMBERS: Final = JobKind(
 )
 MAX_DESCRIPTION: Final = 1000
 MAX_OUTSIDE_MEMBERS: Final = 500
+MAX_GUESTS: Final = 500
 # The settings that are sets of names or addresses.
 SET_FIELDS: Final = ("managers", "readers", "outside")
 _LEAVING: Final = "leaving"
@@ -81,16 +85,7 @@ class BadGroup(PennCloudError):
 
 
 class GroupFull(BadGroup):
-    """The names in a group do not fit into its cell."""
-
-    def __init__(self, name: str) -> None:
-        super().__init__(
-            tr(
-                "The group {name} is full: the names of its members can take up to 1 MiB. "
-                "Split it into several groups.",
-                name=name,
-            )
-        )
+    """The names in a group do not fit into its cell, or it has too many guests."""
 
 
 async def find_group(table: Table, name: str) -> Group | None:
@@ -231,12 +226,12 @@ class Groups:
         return await read_groups(self._table, names)
 
     async def add(self, name: str, *users: str, is_delegated: bool = False) -> Group:
-        """Add users to a group. Raises NoSuchGroup, NoSuchAccount.
+        """Add users or guests to a group. Raises NoSuchGroup, NoSuchAccount.
 
-        `is_delegated`: a manager or the provider does it. Only administrators change roles, so a reader
-        returns as a reader if the removal or the addition is delegated.
+        `is_delegated`: a manager or the provider does it. Only administrators add guests and change roles,
+        so a reader returns as a reader if the removal or the addition is delegated.
         """
-        await self._check_accounts(users)
+        await self._check_accounts(users, takes_guests=not is_delegated)
 
         def add(old: Group) -> Group:
             return _with_members(old, {*old.members, *users}, is_delegated=is_delegated)
@@ -276,27 +271,28 @@ class Groups:
             elif group.name not in names and user in group.members:
                 await self.remove(group.name, user)
 
-    async def forget(self, user: str) -> None:
-        """Remove a deleted user from all groups, including their lists of former readers and managers.
+    async def forget(self, user: str, successor: str = "") -> None:
+        """Remove a deleted user or guest from all groups, and from their former readers and managers.
 
-        Otherwise a new account with the same name would inherit those roles.
+        Otherwise a new account with the same name would inherit those roles. A guest who has become the
+        user `successor` passes on the memberships, with their roles.
         """
         for stored in await read_all_groups(self._table):
             group = stored.before_lock or stored
             if user in group.members or user in (*group.former_readers, *group.former_managers):
-                await self._forget_in(stored.name, user)
+                await self._forget_in(stored.name, user, successor)
 
     @retry_on_conflict
-    async def _forget_in(self, name: str, user: str) -> None:
+    async def _forget_in(self, name: str, user: str, successor: str) -> None:
         slot = await read_group(self._table, name)
         if (group := slot.value) is None:
             return
+        without = _without_name(_with_successor(group.before_lock or group, user, successor), user)
         if group.before_lock is None:
-            changed = with_change_recorded(group, slot.version, _without_name(group, user))
+            changed = with_change_recorded(group, slot.version, without)
         else:
-            before_lock = _without_name(group.before_lock, user)
-            changed = msgspec.structs.replace(group, before_lock=before_lock)
-        await self._store(name, slot.version, changed, [user])
+            changed = msgspec.structs.replace(group, before_lock=without)
+        await self._store(name, slot.version, changed, [user, successor] if successor else [user])
 
     @retry_on_conflict
     async def lock(self, name: str) -> None:
@@ -338,6 +334,8 @@ class Groups:
                     name=name,
                 )
             )
+        if any(map(is_guest, changes.get("managers", ()))):
+            raise BadGroup(tr("Guests cannot manage a group."))
         outside = _outside_addresses(changes.get("outside", group.outside))
         joined = _with_members(group, members)
         changed = _with_roles(
@@ -366,7 +364,7 @@ class Groups:
 
     async def _follow_users(self, name: str, users: Collection[str]) -> None:
         """Like `follow`, after a change that concerns only these users."""
-        users = sorted(filter(is_valid_name, {*users}))
+        users = sorted(filter(is_person_name, {*users}))
         values = await self._index.get_many([_MEMBERS[name, user] for user in users])
         indexed = {user: x for user, x in zip(users, values, strict=True) if x is not None}
         members = await group_members(self._table, name)
@@ -422,10 +420,12 @@ class Groups:
             else:
                 await self._follow_users(name, users)
 
-    async def _check_accounts(self, names: Collection[str]) -> None:
+    async def _check_accounts(self, names: Collection[str], *, takes_guests: bool = True) -> None:
         for name in names:
             check_not_foreign(name, NoSuchAccount)
-            await get_account(self._table, name)
+            guest = await find_guest(self._table, name) if takes_guests else None
+            if guest is None or guest.is_leaving:
+                await get_account(self._table, name)
 
     async def _read(self, name: str) -> tuple[Group, int]:
         slot = await read_group(self._table, name) if is_valid_name(name) else None
@@ -435,12 +435,20 @@ class Groups:
 
 
 def _checked_put(name: str, group: Group) -> PutCell:
+    if len(group.guests) > MAX_GUESTS:
+        raise GroupFull(tr("A group can have up to {limit} guests.", limit=Number(MAX_GUESTS)))
     # The records of changes only save time, so they make room for members.
     for each in (group, msgspec.structs.replace(group, changes=())):
         put = GROUPS[name].put(each)
         if len(put.value) <= MAX_VALUE_BYTES:
             return put
-    raise GroupFull(name)
+    raise GroupFull(
+        tr(
+            "The group {name} is full: the names of its members can take up to 1 MiB. "
+            "Split it into several groups.",
+            name=name,
+        )
+    )
 
 
 def _checked_description(text: str) -> str:
@@ -496,6 +504,15 @@ def _without_absent(group: Group, users: Collection[str]) -> Group:
     """Return a group in which these users do not get the manager role back."""
     absent = {*group.absent_managers}.difference(users)
     return msgspec.structs.replace(group, absent_managers=tuple(sorted(absent)))
+
+
+def _with_successor(group: Group, guest: str, user: str) -> Group:
+    """Return a group in which a user has joined with the role of a guest, unless that is no member."""
+    if not user or guest not in group.members or user in group.members:
+        return group
+    joined = _with_members(group, {*group.members, user})
+    readers = [*joined.readers, user] if guest in group.readers else joined.readers
+    return _with_roles(joined, readers, joined.managers)
 
 
 def _without_name(group: Group, user: str) -> Group:

@@ -320,7 +320,13 @@ class People:
         group = (await read_group(self._table, name)).value
         if group is None:
             return None
-        return Person(name, is_group=True, is_disabled=group.is_leaving, tag=group.tag)
+        return Person(
+            name,
+            is_group=True,
+            is_disabled=group.is_leaving,
+            tag=group.tag,
+            has_guests=bool(group.guests),
+        )
 
     async def search(self, text: str, limit: int) -> Found:
         """Search users and groups by name, sorted by label.

@@ -237,6 +237,7 @@ class Person(Stored, frozen=True, omit_defaults=True):
         ),
     ] = ""
     renamed_to: str = ""  # a copy of the current username, if that is not `name`; see `renaming`
+    has_guests: bool = False  # of a group
 
     @property
     def username(self) -> str:
@@ -254,7 +255,9 @@ class Person(Stored, frozen=True, omit_defaults=True):
 
     @property
     def label(self) -> str:
-        """The full name, or else the username. Guests and former members are marked for the reader."""
+        """The full name, or else the username. Guests, their groups and former members are marked."""
+        if self.has_guests:
+            return translate(tr("{group} (with guests)", group=self.name))
         if self.name[:1] == "_" and self.is_guest:
             name = self.full_name
             return translate(tr("{name} (guest)", name=name) if name else tr("Guest"))

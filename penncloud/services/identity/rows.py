@@ -7,8 +7,10 @@ them must check the others.
 from __future__ import annotations
 
 import re
+from bisect import bisect_left
 from collections.abc import AsyncIterator, Callable, Iterable
 from functools import cached_property
+from itertools import filterfalse
 from typing import Annotated, Final, Literal
 
 import msgspec
@@ -58,7 +60,7 @@ class Toggle(Switch):
 
 
 class Group(Stored, frozen=True, omit_defaults=True):
-    """A group. `members` are names of users; they and the other lists are in alphabetical order."""
+    """A group. `members` are names of users and guests. They and the other lists are sorted."""
 
     members: tuple[AccountKey, ...] = ()
     description: str = ""
@@ -109,6 +111,16 @@ class Group(Stored, frozen=True, omit_defaults=True):
             help="a calendar for all members; turning it off keeps its events",
         ),
     ] = False
+    has_address_book: Annotated[
+        bool,
+        BOTH,
+        Toggle(
+            tr("Address book"),
+            part="contacts",
+            hint=tr("Shared contacts for all members except guests. Turning it off keeps them."),
+            help="an address book for all members except guests; turning it off keeps its contacts",
+        ),
+    ] = False
     members_only: Annotated[
         bool,
         EITHER,
@@ -151,6 +163,16 @@ class Group(Stored, frozen=True, omit_defaults=True):
     @property
     def identity(self) -> Identity:
         return identity_of(self.name, self.tag)
+
+    @property
+    def guests(self) -> tuple[str, ...]:
+        """The members who are guests, also if their access has ended. Only their names begin with "_"."""
+        return self.members[bisect_left(self.members, "_") : bisect_left(self.members, "`")]
+
+    @property
+    def users(self) -> tuple[str, ...]:
+        """The members who are not guests."""
+        return tuple(filterfalse(is_guest, self.members)) if self.guests else self.members
 
     @property
     def takes_mail_without_members(self) -> bool:

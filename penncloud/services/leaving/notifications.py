@@ -24,7 +24,7 @@ async def announce_transfer(common: Common, deletion: Deletion) -> None:
     users: tuple[str, ...] = (deletion.new_owner,)
     title = tr("The data of {name} was transferred to you", name=account_name(name))
     if group := await find_group(common.table, deletion.new_owner):
-        users = group.managers or group.members
+        users = group.managers or group.users
         title = tr(
             "The data of {name} was transferred to the group {group}",
             name=account_name(name),

@@ -9,7 +9,6 @@ from msgspec.structs import replace
 from penncloud.platform.i18n import Listed, Size, account_name, tr
 from penncloud.services.base.consequences import Action, Consequence, Preview
 from penncloud.services.common import Common
-from penncloud.services.identity.accounts import check_not_foreign
 from penncloud.services.identity.groups import find_group, find_owner
 from penncloud.services.leaving.deletions import Deletions
 
@@ -36,8 +35,8 @@ class Previews:
             case "disable":
                 await common.user_admin.check_disabling(actor, action.name)
             case "remove":
-                for user in action.members:
-                    check_not_foreign(user)
+                members = await common.user_admin.guest_members.stored_names(action.members)
+                action = replace(action, members=tuple(members))
                 group = await common.groups.get(action.name)
                 action = replace(action, members=action.leavers_of(group.name, group.members))
                 if not action.members:
@@ -86,7 +85,21 @@ class Previews:
                     name=account_name(name),
                 )
             yield Consequence("change", "data", account_name(new_owner), text)
-            if group.outside or group.is_list:
+            if group.guests:
+                text = tr(
+                    "{new_owner} has guests, who can then read the files and calendars of {name}, too.",
+                    name=account_name(name),
+                    new_owner=account_name(new_owner),
+                )
+                yield Consequence("change", "data", account_name(new_owner), text)
+            if group.has_address_book:
+                text = tr(
+                    "The members of {new_owner}, except guests, can then read the contacts of {name}.",
+                    name=account_name(name),
+                    new_owner=account_name(new_owner),
+                )
+                yield Consequence("change", "data", account_name(new_owner), text)
+            if group.outside or group.guests or group.is_list:
                 text = tr(
                     "New mail to {name} also goes to the external members and subscribers of {new_owner}.",
                     name=account_name(name),

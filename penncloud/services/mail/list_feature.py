@@ -16,7 +16,7 @@ from penncloud.services.base.parts import Part
 from penncloud.services.base.restoration import Restoration, was_moved
 from penncloud.services.base.rights import SYSTEM, Actor, NotAllowed
 from penncloud.services.common import Common
-from penncloud.services.identity.rows import read_all_groups
+from penncloud.services.identity.rows import is_guest, read_all_groups
 from penncloud.services.mail.feature import MailFeature
 from penncloud.services.mail.lists.access_rules import ACCESS_RULES
 from penncloud.services.mail.lists.consequences import list_consequences
@@ -91,7 +91,8 @@ class ListsFeature(Feature):
         return await Distribution(found, self.subscriptions, mail.delivery, mail.queue).run()
 
     async def group_changed(self, group: str) -> None:
-        found = await find_list(self._common, group)
+        # Suspended guests get no posts. They stay in the roster, because no change of the group ends that.
+        found = await find_list(self._common, group, with_suspended_guests=True)
         if found is None:
             await self._delete_list(group)
         elif found.group.is_list:
@@ -99,6 +100,9 @@ class ListsFeature(Feature):
             await self._common.jobs.schedule(DISTRIBUTION, group)
 
     async def members_changed(self, group: str, users: Sequence[str]) -> None:
+        if any(map(is_guest, users)):
+            await self.group_changed(group)
+            return
         found = await find_list(self._common, group)
         if found is not None and found.group.is_list:
             await self.subscriptions.roster(found).follow_users(users)

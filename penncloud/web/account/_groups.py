@@ -13,7 +13,7 @@ from penncloud.services.identity.user_names import AmbiguousNames
 from penncloud.web.core.application import Application, ErrorStatuses, see_other
 from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.errors import sentence
-from penncloud.web.core.group_members import DONE, members_page
+from penncloud.web.core.group_members import DONE, member_label, members_page
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.settings import PROFILE
 
@@ -34,7 +34,7 @@ def mount(app: Application, context: WebContext) -> None:
     context.settings_sections.add(PROFILE, "account/groups.html", pages.read_values, position=20)
     errors: ErrorStatuses = {NoSuchGroup: 404, NotAllowed: 403}
     app.route("/account/groups")(pages.groups)
-    app.route("/account/groups/<name>", errors=errors)(pages.show)
+    app.route("/account/groups/<name>", errors=errors, guests=True)(pages.show)
     app.route("/account/groups/<name>/add", methods=["POST"], errors=errors)(pages.add)
     app.route("/account/groups/<name>/remove", errors=errors)(pages.confirm_removal)
     app.route("/account/groups/<name>/remove", methods=["POST"], errors=errors)(pages.remove)
@@ -51,10 +51,10 @@ class _GroupPages(Pages):
         group = await self._own(request).get(name)
         return self._context.page(
             request,
-            "account/group.html",
+            "guests/group.html" if request.login.is_guest else "account/group.html",
             problem,
             group=group,
-            members=await members_page(request, self._cloud.people, group),
+            members=await members_page(request, self._cloud, group),
             typed=request.form().text("members", "") if problem else "",
             done=DONE.get(request.query.text("done", ""), ""),
         )
@@ -81,7 +81,12 @@ class _GroupPages(Pages):
             {kind: count for kind, count in whole.omitted.items() if kind in _SHOWN_KINDS},
         )
         return self._context.page(
-            request, "account/remove_member.html", name=name, member=member, preview=preview
+            request,
+            "account/remove_member.html",
+            name=name,
+            member=member,
+            label=await member_label(self._cloud, member),
+            preview=preview,
         )
 
     async def remove(self, request: WebRequest, name: str) -> bytes:

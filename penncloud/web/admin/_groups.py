@@ -8,6 +8,7 @@ from penncloud.platform.i18n import tr
 from penncloud.platform.text.sizes import BadSize, parse_quota, quota_message
 from penncloud.services.base.consequences import Action
 from penncloud.services.base.edits import members_of, values_of
+from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.formats.addresses import BadAddress
 from penncloud.services.identity.accounts import BadName, NoSuchAccount
 from penncloud.services.identity.groups import SET_FIELDS, BadGroup
@@ -19,7 +20,7 @@ from penncloud.web.core.application import see_other
 from penncloud.web.core.edits import Shown, ask_on_conflict, base_to_show, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form
-from penncloud.web.core.group_members import DONE, members_page
+from penncloud.web.core.group_members import DONE, member_label, members_page
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.sections import Section
 
@@ -31,6 +32,7 @@ _REFUSALS: Final = (
     BadName,
     BadSize,
     NoSuchAccount,
+    UpgradePending,
 )
 _FIELDS: Final[dict[str, str | Shown]] = {
     "description": tr("Description"),
@@ -63,7 +65,7 @@ class GroupPages(AdminPages):
             toggle_names=TOGGLE_NAMES,
             follows_directory=await cloud.feature(LdapFeature).admin.is_followed(group.name),
             base=base_to_show(values, request.form(), "quota"),
-            members=await members_page(request, cloud.people, group),
+            members=await members_page(request, cloud, group),
             people=await cloud.people.get_many([*group.managers, *group.readers]),
             quota=quota_message(group.quota),
             usage=await cloud.quotas.usage(group.name),
@@ -75,8 +77,15 @@ class GroupPages(AdminPages):
         name = (await self._cloud.groups.get(self._user_name(name))).name
         member = self._user_name(request.query.text("member"))
         preview = await self._preview(request, Action.removal(name, [member]))
+        label = await member_label(self._cloud, member)
         return self._page(
-            request, "remove_member", name=name, member=member, is_place=False, **preview
+            request,
+            "remove_member",
+            name=name,
+            member=member,
+            label=label,
+            is_place=False,
+            **preview,
         )
 
     async def change(self, request: WebRequest, name: str, action: str) -> bytes:

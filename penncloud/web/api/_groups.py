@@ -156,7 +156,7 @@ async def get_group(call: Call, name: Name) -> UserGroup:
     Refusal(409, "bad_group", (BadGroup, BadAddress)),
 )
 async def change_group(call: Call, name: Name, body: GroupChange) -> UserGroup:
-    """Give a group a team folder, a shared mailbox, a channel or a calendar, or change its other settings."""
+    """Give a group a team folder, a shared mailbox, or another feature, or change its settings."""
     given = {
         key: unique_names(call, value) if isinstance(value, list) else value
         for key, value in msgspec.structs.asdict(body).items()
@@ -219,14 +219,14 @@ async def set_members(call: Call, name: Name, body: Members) -> UserGroup:
 
 @api.route("PUT", "/groups/{name}/members/{user}", _NO_SUCH_GROUP, NO_SUCH_USER, _FULL)
 async def add_member(call: Call, name: Name, user: Name) -> UserGroup:
-    """Add a user to a group."""
+    """Add a user to a group, or a guest by their email address. A new guest gets a link by mail."""
     admin = call.cloud.user_admin
     return public_group(await admin.add_members(call.user, call.name(name), [call.name(user)]))
 
 
 @api.route("DELETE", "/groups/{name}/members/{user}", _NO_SUCH_GROUP, BAD_NAME)
 async def remove_member(call: Call, name: Name, user: Name) -> None:
-    """Remove a user from a group, if the user is a member."""
+    """Remove a user or guest from a group, if they are a member."""
     await call.cloud.user_admin.remove_members(call.user, call.name(name), [call.name(user)])
 
 

@@ -42,13 +42,17 @@ class Title(msgspec.Struct, frozen=True):
 
 
 class Header(msgspec.Struct, frozen=True):
-    """The header of the open channel. `member_count` is None for `general`."""
+    """The header of the open channel.
+
+    `member_count` is None for `general`. `has_guests` is set only for the channel of a group.
+    """
 
     title: Title
     is_member: bool
     level: Level
     member_count: int | None
     may_unarchive: bool
+    has_guests: bool
 
 
 async def frame_values(
@@ -90,6 +94,7 @@ async def _stored_values(
             (own or await chat.lists.get(access)).level,
             await chat.overview.member_count(access.channel),
             access.channel.is_archived and await access.may_manage(),
+            bool(access.channel.group and await chat.channels.guests(access.channel)),
         )
     return {
         "sidebar": _sidebar_html(context, sidebar, current),

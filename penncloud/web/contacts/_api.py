@@ -131,7 +131,7 @@ async def list_contacts(
 ) -> Page[ListedContact]:
     """List your contacts by name, optionally filtered by `book`, `group` or the search text `q`."""
     books = call.cloud.address_books
-    chosen = [await books.open(call.user, book)] if book else await books.own(call.user)
+    chosen = [await books.open(call.user, book)] if book else await books.with_cards(call.user)
     listing = await find_contacts(chosen, paging.after, paging.limit, text=q, group=group)
     found = [
         ListedContact(
@@ -150,13 +150,13 @@ async def list_contacts(
 @api.route("GET", "/contacts/groups")
 async def list_contact_groups(call: Call, paging: Paging) -> Page[ContactGroup]:
     """List the groups of your contacts."""
-    titles = await all_groups(await call.cloud.address_books.own(call.user))
+    titles = await all_groups(await call.cloud.address_books.with_cards(call.user))
     return paging.cut(map(ContactGroup, titles), lambda each: each.title)
 
 
 @api.route("GET", "/contacts/books")
 async def list_address_books(call: Call, paging: Paging) -> Page[PublicAddressBook]:
-    """List your address books, and the directory of the cloud's people."""
+    """List your address books, those of your groups, and the directory of the cloud's people."""
     return paging.cut(map(_book, await call.cloud.address_books.of(call.user)), lambda x: x.key)
 
 
@@ -298,7 +298,7 @@ async def delete_contact(call: Call, book: str, name: str) -> None:
 
 
 def _book(book: AddressBook[Read]) -> PublicAddressBook:
-    count = book.collection.count if book.can_write else None
+    count = None if book.people else book.collection.count
     return PublicAddressBook(book.key, book.title, book.can_write, count)
 
 

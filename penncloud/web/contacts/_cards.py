@@ -76,7 +76,7 @@ class CardPages(Pages):
             contact = await self._cloud.contacts.get(request.login.name, key, name)
         fields = contact.fields
         person = None
-        if not contact.book.can_write:
+        if contact.book.people:
             person = await self._cloud.people.get(contact.name.removesuffix(".vcf"))
         return self._context.page(
             request,

@@ -12,11 +12,11 @@ from attrs import frozen
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.records import RowCache
-from penncloud.services.base.rights import Read
+from penncloud.services.base.rights import Edit, Read
 from penncloud.services.collections.collections import NoSuchCollection
 from penncloud.services.contacts.books import AddressBook, contact_path
 from penncloud.services.contacts.finding import Listing, all_groups, find_contacts
-from penncloud.services.contacts.groups import rename_group
+from penncloud.services.contacts.groups import group_titles, rename_group
 from penncloud.services.contacts.index import MAX_LABEL_CHARS, group_id
 from penncloud.services.formats.collation import alphabet_tag
 from penncloud.web.core.application import see_other
@@ -34,13 +34,19 @@ class Places:
 
     books: Sequence[AddressBook[Read]]
     groups: tuple[str, ...]
-    listed_books: tuple[tuple[str, str, bool], ...]  # key, title, and whether the user can write
+    listed_books: tuple[tuple[str, str, str], ...]  # key, title and icon
 
 
 async def places_of(books: Sequence[AddressBook[Read]]) -> Places:
-    groups = await all_groups([each for each in books if each.can_write])
-    listed = [(each.key, each.shown_title, each.can_write) for each in books]
+    groups = await all_groups([each for each in books if not each.people])
+    listed = [(each.key, each.shown_title, _icon(each)) for each in books]
     return Places(books, tuple(groups), tuple(listed))
+
+
+def _icon(book: AddressBook[Read]) -> str:
+    if book.people:
+        return "account"
+    return "people" if book.group else "archive"
 
 
 def list_arguments(request: WebRequest) -> dict[str, str]:
@@ -86,8 +92,8 @@ class ListPages(Pages):
 
     async def _read(self, user: str, key: str, group: str, text: str, after: str) -> _Page:
         books = await self._cloud.address_books.of(user)
-        own = [each for each in books if each.can_write]
-        chosen = [each for each in books if each.key == key] if key else own
+        with_cards = [each for each in books if not each.people]
+        chosen = [each for each in books if each.key == key] if key else with_cards
         if not chosen:
             raise NoSuchCollection(tr("this address book does not exist"))
         return await both(
@@ -95,13 +101,13 @@ class ListPages(Pages):
         )
 
     async def change_group(self, request: WebRequest) -> bytes:
-        """Rename or delete a group in all address books."""
+        """Rename or delete a group of contacts."""
         form = request.form()
         is_deletion = bool(form.text("delete", ""))
         title = "" if is_deletion else " ".join(form.text("title").split())
         if not title and not is_deletion:
             raise WebError(422, tr("Enter a name for the group."))
-        books = await self._cloud.address_books.own(request.login.name)
+        books = await self._books_to_change(request.login.name, form.text("group"))
         if title:
             await _check_group(books, form.text("group"), title)
         for book in books:
@@ -109,6 +115,17 @@ class ListPages(Pages):
         return see_other(
             request, f"/contacts?{urlencode({'group': title})}" if title else "/contacts"
         )
+
+    async def _books_to_change(self, user: str, group: str) -> Sequence[AddressBook[Edit]]:
+        """Return the user's own address books, unless only shared ones have a group. Raises NotAllowed.
+
+        So nobody changes the group of their colleagues by tidying up a private one with the same name.
+        """
+        books = await self._cloud.address_books.with_cards(user)
+        having = [x for x in books if group_id(group) in await group_titles(x)]
+        if not having or any(each.group is None for each in having):
+            return [each.require(Edit) for each in books if each.group is None]
+        return [each.require(Edit) for each in [x for x in having if x.can_write] or having]
 
 
 async def _check_group(books: Sequence[AddressBook[Read]], group: str, title: str) -> None:

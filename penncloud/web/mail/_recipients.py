@@ -109,7 +109,7 @@ class RecipientPages(Pages):
     async def _books(self, user: str) -> Sequence[AddressBook[Read]]:
         if not self._cloud.parts.is_on("contacts"):
             return []
-        return await self._cloud.address_books.own(user)
+        return await self._cloud.address_books.with_cards(user)
 
     async def chips(self, request: WebRequest) -> bytes:
         """Render typed recipients as chips, each with its error, if any."""

@@ -62,8 +62,8 @@ class FieldRoutes(Pages):
             problem = tr("“{name}” is not an address in a domain of this cloud.", name=name[:100])
         elif await self._cloud.accounts.exists(name):
             pass
-        elif await find_group(self._cloud.table, name):
-            person = Person(name, is_group=True)
+        elif group := await find_group(self._cloud.table, name):
+            person = Person(name, is_group=True, has_guests=bool(group.guests))
             problem = (
                 "" if self._with_groups else tr("{name} is a group. Enter its members.", name=name)
             )

@@ -67,6 +67,18 @@ def set_assignee(task: Component, attendee: Property | None, domain: str) -> Non
     task.properties = [*kept, attendee] if attendee else kept
 
 
+def with_replaced_assignee(
+    content: CalendarObject, name: str, domain: str, attendee: Property | None
+) -> CalendarObject:
+    """Return the task with `attendee`, or nobody, in place of one assignee."""
+    calendar = content.calendar.copy()
+    for task in calendar.named("VTODO"):
+        kept = [x for x in task.properties if x.name != "ATTENDEE" or _name_in(x, domain) != name]
+        was_assigned = len(kept) < len(task.properties)
+        task.properties = [*kept, attendee] if attendee and was_assigned else kept
+    return CalendarObject(calendar.encode())
+
+
 def with_former_assignee(
     content: CalendarObject, user: str, domain: str, key: Callable[[str], str], username: str = ""
 ) -> CalendarObject | None:

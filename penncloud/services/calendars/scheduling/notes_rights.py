@@ -33,7 +33,11 @@ from penncloud.services.cooperation import SharedDocuments
 from penncloud.services.identity.accounts import Account, find_account
 from penncloud.store.table import StorageFailed, Unavailable
 
-_LISTED: Final = "listed"  # a key of `Item.notes`
+# Keys of `Item.notes`.
+_LISTED: Final = "listed"
+_GUESTS: Final = (
+    "guests"  # the outside attendees who were given the notes: names by `_digest` of addresses
+)
 _CLOCK_SKEW_S: Final = 5.0
 _KEPT_S: Final = 3600.0
 _MAX_KEPT: Final = 50
@@ -100,6 +104,10 @@ class NotesRights:
                     change.notes[AUDIENCE_KEY] = each.key
         if new and AUDIENCE_KEY in change.notes:
             change.notes |= await self.listing(new, change.notes, change.view.owner)
+        if (
+            new and _GUESTS in change.notes
+        ):  # An attendee who is removed and added again starts without.
+            change.notes[_GUESTS] = _encoded(_attending_guests(new, change.notes))
 
     async def follow(self, change: Change) -> None:
         if change.old and (key := change.old.notes.get(AUDIENCE_KEY)):
@@ -142,6 +150,11 @@ class NotesRights:
             users.update(x.name for x in holder.accounts if x.created <= time_s + _CLOCK_SKEW_S)
         return users, groups
 
+    def outside_attendees(self, content: CalendarObject) -> list[str]:
+        """Return the addresses of the attendees outside this cloud."""
+        listed = {each for event in content.components for each in attendees(event)}
+        return sorted(x for x in listed if "@" in x and not self._addresses.post.is_local(x))
+
     async def _holders(self, routes: Mapping[str, Route]) -> dict[str, _Holder]:
         users = {key: () if route.groups else route.users for key, route in routes.items()}
         names = sorted({name for each in users.values() for name in each})
@@ -171,6 +184,30 @@ class NotesRights:
 
     def _row(self, change: Change) -> Row:
         return PERSONAL_ROWS.open(self._common.table, change.view.user)
+
+
+def with_guests(notes: Mapping[str, str], guests: Mapping[str, str]) -> dict[str, str]:
+    """Return an event's metadata in which exactly these guests, by their addresses, can open its notes."""
+    others = {key: each for key, each in notes.items() if key != _GUESTS}
+    by_digest = {_digest(address): name for address, name in guests.items()}
+    return others | {_GUESTS: _encoded(by_digest)} if guests else others
+
+
+def guests_with_notes(item: Item) -> set[str]:
+    """Return the names of the guests who were given an event's notes, and are still its attendees."""
+    return set(_attending_guests(item.content, item.notes).values())
+
+
+def _attending_guests(content: CalendarObject, notes: Mapping[str, str]) -> dict[str, str]:
+    if _GUESTS not in notes:
+        return {}
+    listed = {_digest(each) for event in content.components for each in attendees(event)}
+    guests = msgspec.json.decode(notes[_GUESTS], type=dict[str, str])
+    return {key: name for key, name in guests.items() if key in listed}
+
+
+def _encoded(guests: Mapping[str, str]) -> str:
+    return msgspec.json.encode(guests).decode()
 
 
 def _identify(change: Change, uid: str) -> str:

@@ -66,6 +66,7 @@ from penncloud.services.identity.accounts import (
     get_account,
     is_person_name,
 )
+from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.guests.recipients import invite_addresses, is_outsider, stored_name
 from penncloud.services.identity.rows import is_guest
 from penncloud.store.table import Conflict, SubOperation
@@ -408,6 +409,8 @@ class Channels:
 
     async def guests(self, channel: Channel) -> list[str]:
         """Return the members who are guests."""
+        if group := await find_group(self._table, channel.group):
+            return list(group.guests) if group.has_channel else []
         row = channel_row(self._table, channel.id)
         return await row.keys(GUEST_MEMBERS) if channel.takes_guests else []
 

@@ -48,8 +48,9 @@ from penncloud.services.base.references import BackupCell, Reference, ReferenceF
 from penncloud.services.base.rights import SYSTEM, Edit, Read
 from penncloud.services.chat.access import Access
 from penncloud.services.chat.channels.membership import by_seniority
-from penncloud.services.chat.model import CHANNEL_ROWS, Attachment, BadMessage, channel_row
+from penncloud.services.chat.model import CHANNEL_ROWS, Attachment, BadMessage, Channel, channel_row
 from penncloud.services.common import Common
+from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.quotas import QuotaExceeded, Usage, add_to_used
 from penncloud.services.identity.rows import is_guest
 from penncloud.store.table import Conflict, LimitExceeded, SubOperation
@@ -132,11 +133,17 @@ class Attachments:
             return await self._upload(editor, name, content, size_bytes, "")
         # The usual refusal would tell the guest what the host has stored.
         with suppress(QuotaExceeded):
-            if hosts := access.channel.managers or await by_seniority(self._table, access.channel):
+            if hosts := await self._hosts(access.channel):
                 return await self._upload(editor, name, content, size_bytes, hosts[0])
         raise QuotaExceeded(
             tr("There is no space for the files of guests. Tell a manager of this channel.")
         )
+
+    async def _hosts(self, channel: Channel) -> Sequence[str]:
+        """Return the users of a channel, beginning with the one whose quota the files of guests use."""
+        if group := await find_group(self._table, channel.group):
+            return group.managers or group.users
+        return channel.managers or await by_seniority(self._table, channel)
 
     async def _upload(
         self,

@@ -30,6 +30,7 @@ from penncloud.services.files.tree.rows import FILES
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.identity.groups import group_members
 from penncloud.services.identity.quotas import QuotaExceeded, Usage
+from penncloud.services.identity.rows import is_guest
 
 # Versions that are held in memory while all of them are deleted.
 _BATCH_VERSIONS: Final = 120
@@ -146,7 +147,10 @@ class Space(Generic[Checked]):
         return None if size_bytes else []
 
     async def _is_member(self) -> bool:
-        return self._tree.actor in await group_members(self._tree.table, self._tree.user)
+        actor = self._tree.actor
+        return not is_guest(actor) and actor in await group_members(
+            self._tree.table, self._tree.user
+        )
 
     async def refusal(self: Space[Edit]) -> QuotaExceeded:
         """Return the error that tells the acting user about the lack of space."""

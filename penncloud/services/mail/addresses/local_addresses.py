@@ -29,6 +29,7 @@ from penncloud.services.identity.accounts import RESERVED, Account, find_unrevok
 from penncloud.services.identity.cloud_settings import find_renamed
 from penncloud.services.identity.grants import member_right
 from penncloud.services.identity.groups import find_group
+from penncloud.services.identity.guests.members import with_guest_addresses
 from penncloud.services.identity.rows import Group
 from penncloud.services.mail.addresses.aliases import CATCH_ALL, Aliases
 from penncloud.services.mail.addresses.destinations import (
@@ -299,7 +300,9 @@ class LocalAddresses:
             if "@" in name:
                 outside += await self._common.references.without_ended([name])
                 continue
-            group = await self._group(name)
+            if group := await self._group(name):
+                now = self._common.environment.now()
+                group = await with_guest_addresses(self._common.table, group, now)
             if group is not None and group.is_list:
                 archive = Destination([LocalRecipient(name, quota=group.quota, group=group)])
                 behind = archive if group.has_mailbox else Destination(await self.members(group))
@@ -324,9 +327,7 @@ class LocalAddresses:
         if self._only_about is not None:
             return await self._some_members(group, self._only_about)
         found: list[LocalRecipient] = []
-        async for names in paced(
-            self._common.environment, chunks(group.members, _ACCOUNTS_AT_ONCE)
-        ):
+        async for names in paced(self._common.environment, chunks(group.users, _ACCOUNTS_AT_ONCE)):
             found += map(_recipient, filter(None, await gather(map(self._account, names))))
         return found
 

@@ -205,7 +205,7 @@ class Roster:
     async def follow_group(self) -> None:
         """Subscribe the group's current members, and remove its former members."""
         group = self._list.group
-        addresses = *map(self._address_of, group.members), *group.outside
+        addresses = *map(self._address_of, group.users), *group.outside
         missing = {self.key(each): each for each in addresses}
         former = []
         async for each in self._row.scan(SUBSCRIBERS):

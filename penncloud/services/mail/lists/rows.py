@@ -19,6 +19,7 @@ from penncloud.services.base.strictness import BOTH, ranked
 from penncloud.services.common import Common
 from penncloud.services.identity.bindings import Bindings
 from penncloud.services.identity.groups import find_group
+from penncloud.services.identity.guests.members import with_guest_addresses
 from penncloud.services.identity.rows import Group
 from penncloud.services.mail.storage.bodies import TOMBSTONE_CELLS, TOMBSTONES
 from penncloud.store.table import SubOperation, Table
@@ -190,10 +191,15 @@ class MailingList:
         await self.common.jobs.schedule(DISTRIBUTION, self.name)
 
 
-async def find_list(common: Common, name: str) -> MailingList | None:
-    """Return the list of a group, also if it is switched off."""
+async def find_list(
+    common: Common, name: str, *, with_suspended_guests: bool = False
+) -> MailingList | None:
+    """Return the list of a group, also if it is switched off. Its guests count as external members."""
     group = await find_group(common.table, name)
-    return None if group is None else MailingList(common, group)
+    if group is None:
+        return None
+    now = None if with_suspended_guests else common.environment.now()
+    return MailingList(common, await with_guest_addresses(common.table, group, now))
 
 
 def list_reference(name: str) -> str:

@@ -37,11 +37,13 @@ class BookFolder(Folder):
 
     def __init__(self, user: str, book: AddressBook[Read]) -> None:
         self.book = book
-        self.key, self.owner, self.title = book.key, user, book.title
+        self.key, self.title = book.key, book.title
+        self.owner = book.group.name if book.group else user
         self.token = book.collection.token
         stored = book.collection.properties
         self.properties = {name: xml for name, xml in stored.items() if name.startswith("{")}
-        self.may_write = self.may_configure = book.can_write
+        self.may_write = book.can_write
+        self.may_configure = book.can_manage
 
     async def objects(self, names: Sequence[str]) -> list[StoredObject]:
         return await self.book.objects(names)

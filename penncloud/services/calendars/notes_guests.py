@@ -1,0 +1,98 @@
+"""Gives a meeting's notes to its outside attendees, who become guests.
+
+It happens only on request, because the notes may have been written for colleagues. An attendee who is added
+later needs another request, and one who is removed loses the notes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.platform.i18n import tr
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.rights import Edit, NotAllowed
+from penncloud.services.calendars.event_notes import EventNotes, can_add_notes
+from penncloud.services.calendars.ical.fields import BadEvent
+from penncloud.services.calendars.notes_index import AUDIENCE_KEY, audience_name
+from penncloud.services.calendars.scheduling.notes_rights import (
+    NotesRights,
+    guests_with_notes,
+    with_guests,
+)
+from penncloud.services.calendars.view import BusyTimes, CalendarView, Item, ObjectChanged
+from penncloud.services.common import Common
+from penncloud.services.cooperation import Document, SharedDocuments
+from penncloud.services.identity.guests.recipients import invite_addresses
+
+MAX_NOTES_GUESTS: Final = 50
+
+
+@frozen
+class OutsideAttendees:
+    """How many attendees of an event are outside the cloud, and how many of them have its notes."""
+
+    count: int
+    with_notes: int
+
+
+@frozen
+class NotesGuests:
+    """The methods that write raise BadEvent, NoSuchObject, NotAllowed and ObjectChanged."""
+
+    _common: Common
+    _notes: EventNotes
+    _rights: NotesRights
+
+    def count(self, item: Item) -> OutsideAttendees:
+        addresses = self._rights.outside_attendees(item.content)
+        return OutsideAttendees(len(addresses), len(guests_with_notes(item)))
+
+    async def give(self, view: CalendarView[BusyTimes], name: str) -> list[str]:
+        """Let the present outside attendees edit an event's notes, and mail the link to the new ones.
+
+        Return their addresses.
+        """
+        item, document = await self._open(view, name)
+        addresses = self._rights.outside_attendees(item.content)
+        if len(addresses) > MAX_NOTES_GUESTS:
+            raise BadEvent(
+                tr(
+                    "notes can be given to at most {limit} outside attendees",
+                    limit=MAX_NOTES_GUESTS,
+                )
+            )
+        guests = self._common.guests
+        names = await invite_addresses(guests, view.user, addresses, BadEvent)
+        await _store(view.require(Edit), item, dict(zip(addresses, names, strict=True)))
+        for each in sorted({*names} - guests_with_notes(item)):
+            await guests.tell(view.user, each, document.name, document.path)
+        return addresses
+
+    async def withdraw(self, view: CalendarView[BusyTimes], name: str) -> None:
+        """End the access of all outside attendees to an event's notes."""
+        item, _ = await self._open(view, name)
+        await _store(view.require(Edit), item, {})
+        documents = self._common.offered(SharedDocuments)
+        await documents.audience_changed(audience_name(item.notes[AUDIENCE_KEY]))
+
+    async def _open(self, view: CalendarView[BusyTimes], name: str) -> tuple[Item, Document]:
+        item = await view.get(name)
+        if not can_add_notes(view, item):
+            raise NotAllowed(
+                tr("only those who can change the organizer's event can share its notes")
+            )
+        if (document := await self._notes.find(item)) is None:
+            raise BadEvent(tr("this event has no notes"))
+        return item, document
+
+
+@retry_on_conflict
+async def _store(view: CalendarView[Edit], item: Item, guests: Mapping[str, str]) -> None:
+    stored = next(iter(await view.stored().objects([item.name])), None)
+    if stored is None or stored.etag != item.etag:
+        raise ObjectChanged(tr("the event has been changed in the meantime"))
+    notes = with_guests(stored.notes, guests)
+    await view.write([view.as_put(item.name, item.content, notes, stored.data)], ignores_quota=True)
