@@ -45,6 +45,7 @@ from penncloud.services.calendars.cells import CALENDAR_ROWS, LINK_ROW, PERSONAL
 from penncloud.services.calendars.consequences import calendar_consequences
 from penncloud.services.calendars.editing import Editor
 from penncloud.services.calendars.event_notes import EventAudiences, EventNotes
+from penncloud.services.calendars.guest_tasks import reassign_tasks, task_list_item
 from penncloud.services.calendars.given_access import GivenCalendars
 from penncloud.services.calendars.ical.alarms import REMIND
 from penncloud.services.calendars.invited_groups import tell_of_release
@@ -58,6 +59,7 @@ from penncloud.services.calendars.leaving import (
     remove_personal,
     send_pending,
 )
+from penncloud.services.calendars.notes_guests import NotesGuests
 from penncloud.services.calendars.notifications import CalendarNotifications
 from penncloud.services.calendars.planner import CalendarPlanner
 from penncloud.services.calendars.preferences import exported_preferences
@@ -125,6 +127,7 @@ class CalendarsFeature(Feature):
         self.editor = Editor(common, self.alarms, BookedRooms(common, self.scheduling.rooms))
         rights = self.scheduling.notes_rights
         self.notes = EventNotes(common.offered(SharedDocuments), self.editor, rights)
+        self.notes_guests = NotesGuests(common, self.notes, rights)
         self._audiences = EventAudiences(common, self.calendars, rights)
         self._planner = CalendarPlanner(
             common, self.calendars, self.editor, self.scheduling.addresses
@@ -194,11 +197,13 @@ class CalendarsFeature(Feature):
     async def search(
         self, user: str, query: SearchQuery, limit: int, kind: ResultKind, after: str
     ) -> Found:
-        if kind == TASK and is_guest(user):  # Their pages are closed to guests.
+        if kind == TASK and is_guest(user):  # Only those of a guest's groups have pages.
             return Found()
         return await self._search.find(user, query, limit=limit, after=after, kind=kind)
 
     async def membership_changed(self, group: str, user: str, *, is_member: bool) -> None:
+        if is_guest(user):  # Guests have no reminders, and cannot share.
+            return
         if is_member:
             await resume_reminders(self._common, user)
         else:
@@ -206,10 +211,15 @@ class CalendarsFeature(Feature):
 
     async def reached(self, guest: str) -> Sequence[GuestItem]:
         views = await self.calendars.of(guest)
-        return [GuestItem(each.title, "/calendar", "calendar", each.owner) for each in views]
+        lists = [each for each in views if each.shows_tasks and "VTODO" in each.kinds]
+        return [
+            *(GuestItem(x.title, "/calendar", "calendar", x.owner) for x in views),
+            *map(task_list_item, lists),
+        ]
 
     async def promote_guest(self, guest: str, user: str) -> None:
         await self._common.grants.copy_received(FEATURE, guest, user)
+        await reassign_tasks(self._common, self.calendars, guest, user)
         await self.delete(guest)
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
@@ -247,7 +257,9 @@ class CalendarsFeature(Feature):
             await remove_personal(self._common, view, owner)
             await self.reminders.of_readers.forget(view, owner)
         await self._bin.forget(owner)
-        if not is_guest(owner):
+        if is_guest(owner):
+            await reassign_tasks(self._common, self.calendars, owner, "")
+        else:
             await end_assignments(self._common, self.calendars, owner)
         # Undelivered messages would be deleted with their owner.
         await send_pending(self._common, self.scheduling.dispatch, owner, owner)

@@ -36,6 +36,7 @@ from penncloud.services.calendars.scheduling.versions import draft_of, organizer
 from penncloud.services.calendars.subscriptions import subscription_of
 from penncloud.services.calendars.view import (
     AUTHOR,
+    BOARD_COLUMNS,
     COLOR,
     COMPONENTS,
     INVITED,
@@ -377,7 +378,8 @@ async def _inherited(
     """
     old = view.collection
     name = INHERITED + hashlib.sha256(f"{old.owner}/{old.id}/{old.epoch}".encode()).hexdigest()[:16]
-    properties = {key: x for key, x in old.properties.items() if key in (COLOR, COMPONENTS)}
+    kept = COLOR, COMPONENTS, BOARD_COLUMNS
+    properties = {key: x for key, x in old.properties.items() if key in kept}
     with suppress(BadCollection):  # It exists, or the new owner has too many.
         await calendars.create(
             new_owner,

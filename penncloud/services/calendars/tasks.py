@@ -15,6 +15,7 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.records import AccountKey
 from penncloud.services.base.rights import Edit, NotAllowed, Read
 from penncloud.services.calendars.ical import todos
+from penncloud.services.calendars.ical.cards import Place, placed
 from penncloud.services.calendars.ical.components import (
     PRODUCT,
     Component,
@@ -76,6 +77,7 @@ class TaskFields(msgspec.Struct, frozen=True):
     assignee: AccountKey | UnsetType = UNSET
     reminder: datetime | UnsetType | None = UNSET
     zone: tzinfo = UTC
+    place: Place | UnsetType = UNSET
 
 
 @frozen
@@ -170,6 +172,12 @@ class Tasks:
             components = todos.reopened(content)
         return await self._put(view, task, self._stamped(content, components))
 
+    async def set_place(self, task: Task, place: Place) -> Item:
+        """Give a task a place on the board, and reopen it if it is done."""
+        view, old = task.view.require(Edit), task.item.content
+        draft = rebuilt(old, todos.reopened(old)) if task.is_done else old
+        return await self._put(view, task, self._stamped(old, placed(draft, place).components))
+
     async def _put(self, view: CalendarView[Edit], task: Task, content: CalendarObject) -> Item:
         try:
             return await view.put(task.item.name, content, task.item.etag)
@@ -215,6 +223,8 @@ class Tasks:
             draft = rebuilt(old, [_with_rule(draft, fields.rule)])
         if fields.reminder is not UNSET:
             set_reminder(draft, fields.reminder)
+        if fields.place is not UNSET:
+            draft = placed(draft, fields.place)
         return self._stamped(old, draft.components)
 
     def _stamped(self, old: CalendarObject, components: list[Component]) -> CalendarObject:

@@ -21,7 +21,7 @@ Times in keys are written by `_sortable`.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from datetime import date, timedelta, tzinfo
 from math import inf
 from typing import Final
@@ -198,6 +198,13 @@ async def task_ranks(contents: Contents, limit: int) -> dict[str, float]:
 
 async def child_names(contents: Contents, uid: str, limit: int) -> list[str]:
     return [name for _, name, _ in await contents.index_after(_parent_key(uid), "", limit)]
+
+
+async def subtask_names(contents: Contents, uids: Iterable[str], limit: int) -> list[str]:
+    """Return the object names of the direct subtasks of many tasks. Only `limit` subtasks are considered."""
+    keys = set(map(_parent_key, uids))
+    found = await contents.index_after(_PARENT, "", limit)
+    return [name for rest, name, _ in found if _PARENT + rest in keys]
 
 
 def _open_key(unix_s: float) -> str:

@@ -50,6 +50,7 @@ from penncloud.services.calendars.ical.alarms import (
     seen_by,
     to_store,
 )
+from penncloud.services.calendars.ical.cards import keeping_place
 from penncloud.services.calendars.ical.components import Component
 from penncloud.services.calendars.ical.exclusions import deleted_keys, first_cut_off
 from penncloud.services.calendars.ical.objects import KINDS, CalendarObject, UnsupportedComponent
@@ -99,6 +100,7 @@ COLOR: Final = "color"  # such as #3366cc
 ORDER: Final = "order"  # its position in the lists of apps
 HIDDEN: Final = "hidden"  # "1" if the pages do not show its events
 COMPONENTS: Final = "components"  # the kinds that it takes, with commas; without it, all
+BOARD_COLUMNS: Final = "board-columns"  # see `board_columns`
 SOURCE: Final = "source"  # where its objects come from, if users cannot change them
 LINK: Final = "link"  # the secret of its public link
 LINK_RIGHT: Final = "link-right"
@@ -596,18 +598,31 @@ class CalendarView(Generic[_Checked_co]):
 
     def can_change(self, item: Item) -> bool:
         """Return whether the user can change an object. Only the rights of a guest need it parsed."""
-        is_withheld = item.is_masked or (is_guest(self.user) and not _is_plain(item.content))
+        is_withheld = item.is_masked or (is_guest(self.user) and not self._suits_guest(item.content))
         return self.can_write and not is_withheld
 
+    @property
+    def shows_tasks(self) -> bool:
+        """Whether the user can open its tasks. Guests can only open those of their own groups."""
+        return self.is_of_own_group or not is_guest(self.user)
+
+    def _suits_guest(self, content: CalendarObject) -> bool:
+        if content.kind != "VTODO":
+            return _is_plain(content)
+        # Without an organizer, its attendees are assignees, who get no mail.
+        sends_mail = any(x.get("ORGANIZER") or x.named("VALARM") for x in content.components)
+        return self.is_of_own_group and not content.is_private and not sends_mail
+
     def check_guest(self, content: CalendarObject) -> None:
-        """Raise NotAllowed if a guest writes a task, or an event with attendees, alarms or privacy.
+        """Raise NotAllowed if a guest writes others' tasks, or anything with invitations, alarms or privacy.
 
         Otherwise a guest could send mail in the owner's name, and learn who has an account or time.
         """
-        if is_guest(self.user) and not _is_plain(content):
+        if is_guest(self.user) and not self._suits_guest(content):
             raise NotAllowed(
                 tr(
-                    "guests cannot change tasks, or events that have attendees or reminders or are private"
+                    "guests cannot change tasks outside their groups,"
+                    " or items that have attendees or reminders or are private"
                 )
             )
 
@@ -749,6 +764,8 @@ class CalendarView(Generic[_Checked_co]):
             self.check_guest(old.content)
         if old and new and old.uid != new.uid:
             raise UidTaken(name)  # RFC 4791, 5.3.2.1
+        if old and new:
+            new = keeping_place(old.data, new)
         change = Change(self, name, old, new, dict(old.notes if old else {}))
         if moved is not None:
             change.notes = {key: each for key, each in moved.notes.items() if key != UNTOUCHED}

@@ -7,6 +7,8 @@ from penncloud.services.calendars.subscriptions import subscription_of
 from penncloud.services.calendars.view import calendar_path
 from penncloud.web.calendars import _attendees, _results, _views
 from penncloud.web.calendars._api import api
+from penncloud.web.calendars._board_api import board_api
+from penncloud.web.calendars._boards import BoardRoutes
 from penncloud.web.calendars._dates import date_text, days_of_week
 from penncloud.web.calendars._event import EventPages
 from penncloud.web.calendars._form import EventForm
@@ -33,6 +35,7 @@ __all__ = ["mount"]
 def mount(app: Application, context: WebContext) -> None:
     context.offline.add("calendars", CalendarCopies(context))
     api.mount(app, context)
+    board_api.mount(app, context)
     context.navigation.add(tr("Calendar"), "/calendar", icon="calendar", guests=True)
     context.navigation.add(tr("Tasks"), _results.TASKS_PATH, icon="tasks")
     context.home_cards.add(_today_card(EventLists(context)))
@@ -50,6 +53,7 @@ def mount(app: Application, context: WebContext) -> None:
     _results.mount(app, context)
     _attendees.mount(app, context)
     TaskPages(context).mount(app)
+    BoardRoutes(context).mount(app)
     PreferencePages(context).mount(app)
     EventPages(context).mount(app)
     EventForm(context).mount(app)

@@ -31,6 +31,7 @@ from penncloud.services.calendars.scheduling.participants import (
 from penncloud.services.calendars.scheduling.texts import NO_TITLE
 from penncloud.services.calendars.tasks import Task
 from penncloud.services.calendars.view import (
+    BOARD_COLUMNS,
     INVITED,
     BusyTimes,
     CalendarView,
@@ -81,7 +82,10 @@ def color_of(view: CalendarView[BusyTimes]) -> str:
 def version_of(views: Sequence[CalendarView[BusyTimes]]) -> str:
     """Return a string that changes whenever anything that pages show of these calendars changes."""
     # All frontends have to get the same text, so rights count from 1 here.
-    state = [(x.key, x.title, x.color, x.is_hidden, x.right + 1, x.token) for x in views]
+    state: list[object] = [
+        (x.key, x.title, x.color, x.is_hidden, x.right + 1, x.token) for x in views
+    ]
+    state += filter(None, (x.collection.properties.get(BOARD_COLUMNS) for x in views if x.can_read))
     return hashlib.sha256(repr(state).encode()).hexdigest()[:20]
 
 

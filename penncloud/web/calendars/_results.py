@@ -10,6 +10,7 @@ import msgspec
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.rights import NotAllowed
+from penncloud.services.calendars.board_columns import NoSuchColumn
 from penncloud.services.calendars.booking.feature import BookingFeature
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.subtasks import MAX_SUBTASKS
@@ -32,6 +33,7 @@ TASKS_PATH: Final = "/tasks"
 ERRORS: Final[ErrorStatuses] = {
     NoSuchCollection: 404,
     NoSuchObject: 404,
+    NoSuchColumn: 404,
     NotAllowed: 403,
     ObjectChanged: 409,
     BadObject: 400,

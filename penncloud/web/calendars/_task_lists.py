@@ -15,10 +15,12 @@ from penncloud.platform.i18n import tr, translate, trc
 from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.rights import Read
+from penncloud.services.calendars.board_columns import MAX_COLUMNS, MAX_NAME_CHARS
+from penncloud.services.calendars.boards import Card, read_board
 from penncloud.services.calendars.tasks import MAX_LISTED_TASKS, Task
-from penncloud.services.calendars.view import COMPONENTS, CalendarView
+from penncloud.services.calendars.view import COMPONENTS, CalendarView, calendar_path
 from penncloud.services.collections.collections import CollectionExists, new_uid
-from penncloud.services.identity.accounts import is_valid_name
+from penncloud.services.identity.accounts import is_person_name
 from penncloud.services.identity.profiles import Person
 from penncloud.web.calendars._listing import color_of, version_of
 from penncloud.web.calendars._results import TASKS_PATH
@@ -32,6 +34,7 @@ from penncloud.web.core.time_zones import time_zone
 
 _VIEWS: Final = {"today": tr("Today"), "all": tr("All tasks"), "assigned": tr("Assigned to me")}
 _KEPT_BYTES: Final = 16 * 1024 * 1024
+_SUBTASKS_ON_CARD: Final = 5
 
 
 @frozen
@@ -68,6 +71,15 @@ class Overview:
         return tr("Today") if is_today else trc("tasks that are due later", "Later")
 
 
+@frozen
+class ShownCard:
+    """A card of a board. `name` is its task's object name."""
+
+    name: str
+    row: TaskRow
+    subtasks: Sequence[TaskRow]
+
+
 class TaskLists(Pages):
     """Serves the task lists, and caches the tasks of each calendar until the calendar changes."""
 
@@ -82,6 +94,8 @@ class TaskLists(Pages):
         shown = [each for each in overview.calendars if key in ("", each.key, each.shown_key)]
         if key and not shown:
             raise WebError(404, tr("This list does not exist, or you cannot see it."))
+        if key and query.text("board", ""):
+            return await self._show_board(request, overview, shown[0])
         reads = (self._rows(each, zone, are_done=bool(are_done)) for each in shown)
         lists = await gather_limited(8, reads)
         rows = ordered(row for some in lists for row in some if overview.is_in(view, row))
@@ -94,12 +108,46 @@ class TaskLists(Pages):
             key=key,
             heading=shown[0].list_title if key else _VIEWS[view],
             are_done=bool(are_done),
+            board=None,
             groups=[(x, list(some)) for x, some in groupby(families(listed), overview.heading)],
             parents={row.id: row.title for some in overview.rows.values() for row in some},
             limit=MAX_LISTED_TASKS if max(map(len, [rows, *lists])) > MAX_LISTED_TASKS else 0,
             targets=[x for x in shown if x.can_write and (x.is_of_group or view != "assigned")],
             tomorrow=overview.now.date() + timedelta(1),
         )
+
+    async def _show_board(
+        self, request: WebRequest, overview: Overview, view: CalendarView[Read]
+    ) -> bytes:
+        board, zone = await read_board(view), time_zone(request)
+        cards = {
+            column: [self._card(each, zone) async for each in paced(view.environment, some)]
+            for column, some in board.cards.items()
+        }
+        rows = [row for some in cards.values() for x in some for row in (x.row, *x.subtasks)]
+        return await self._context.long_page(
+            request,
+            "calendars/task_list.html",
+            **await self.frame(overview, rows),
+            view="",
+            key=view.shown_key,
+            list_path=calendar_path(view),
+            heading=view.list_title,
+            are_done=False,
+            board=board,
+            cards_by_column=cards,
+            shown_subtasks=_SUBTASKS_ON_CARD,
+            max_columns=MAX_COLUMNS,
+            max_name_chars=MAX_NAME_CHARS,
+            limit=MAX_LISTED_TASKS,
+            targets=[view] if view.can_write else [],
+            tomorrow=overview.now.date() + timedelta(1),
+        )
+
+    def _card(self, card: Card, zone: tzinfo) -> ShownCard:
+        subtasks = [self.row(each, zone) for each in card.subtasks]
+        subtasks.sort(key=lambda each: (each.is_done, each.age))
+        return ShownCard(card.task.item.name, self.row(card.task, zone), subtasks)
 
     async def create(self, request: WebRequest) -> bytes:
         """Create a calendar that takes only tasks."""
@@ -115,6 +163,9 @@ class TaskLists(Pages):
         user, zone = request.login.name, time_zone(request)
         seen = await self._cloud.calendars.of(user)
         views = [each.require(Read) for each in seen if each.can_read and "VTODO" in each.kinds]
+        views = [each for each in views if each.shows_tasks]
+        if request.login.is_guest and not views:
+            raise WebError(403, tr("Guests cannot do this."))
         lists = await gather_limited(8, (self._rows(each, zone, are_done=False) for each in views))
         now = datetime.fromtimestamp(self._context.environment.now(), zone)
         rows = {view.key: some for view, some in zip(views, lists, strict=True)}
@@ -128,7 +179,7 @@ class TaskLists(Pages):
         `people` has the profiles of `names`, and of the assignees of `rows`.
         """
         wanted = sorted({*names, *(name for row in rows for name in row.assignees[:1])})
-        people = await self._cloud.people.get_many(list(filter(is_valid_name, wanted)))
+        people = await self._cloud.people.get_many(list(filter(is_person_name, wanted)))
         return {
             "path": TASKS_PATH,
             "overview": overview,

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from penncloud.platform.i18n import tr, translate
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.rights import Edit, NotAllowed
+from penncloud.services.calendars.boards import place_in
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.links import link_of
 from penncloud.services.calendars.ical.todo_details import parent_of, reminder_times
@@ -26,7 +27,7 @@ from penncloud.services.calendars.subtasks import (
 from penncloud.services.calendars.tasks import Task, TaskFields
 from penncloud.services.calendars.undo import Step, steps_back
 from penncloud.services.calendars.view import Item, ObjectChanged
-from penncloud.services.collections.collections import DEFAULT, BadObject
+from penncloud.services.collections.collections import DEFAULT, BadObject, new_uid
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.store.table import Conflict
 from penncloud.web.calendars._merging import merge_task
@@ -56,13 +57,14 @@ class TaskPages(Pages):
         self._lists = TaskLists(context)
 
     def mount(self, app: Application) -> None:
-        app.route(TASKS_PATH, errors=ERRORS)(self._lists.show)
+        app.route(TASKS_PATH, errors=ERRORS, guests=True)(self._lists.show)
         app.route(TASKS_PATH, methods=["POST"], errors=ERRORS)(self._lists.create)
-        app.route("/calendar/tasks", methods=["POST"], errors=ERRORS)(self.create)
+        app.route("/calendar/tasks", methods=["POST"], errors=ERRORS, guests=True)(self.create)
         app.route("/tasks/from-message", methods=["POST"], errors=ERRORS)(self.from_message)
-        app.route(_TASK, errors=ERRORS)(self.show)
-        app.route(_TASK, methods=["POST"], errors=ERRORS)(self.save)
-        app.route("/calendar/<key>/tick/<path:name>", methods=["POST"], errors=ERRORS)(self.tick)
+        app.route(_TASK, errors=ERRORS, guests=True)(self.show)
+        app.route(_TASK, methods=["POST"], errors=ERRORS, guests=True)(self.save)
+        tick = "/calendar/<key>/tick/<path:name>"
+        app.route(tick, methods=["POST"], errors=ERRORS, guests=True)(self.tick)
 
     async def create(self, request: WebRequest) -> bytes:
         form = request.form()
@@ -71,7 +73,10 @@ class TaskPages(Pages):
         fields = replace(typed.fields(TypedTask(), None, self._now(request)), title=typed.title)
         if parent:
             fields = replace(fields, parent=(await self._tasks.open(view, parent)).item)
-        item = await self._tasks.create(view, fields, uid_of(form, view.key, parent, typed))
+        uid = uid_of(form, view.key, parent, typed) or new_uid(self._context.environment)
+        if column := form.text("column", ""):
+            fields = replace(fields, place=await place_in(view.require(Edit), column, uid, None))
+        item = await self._tasks.create(view, fields, uid)
         return _done(request, tr("Task added"), await steps_back(view, None, item))
 
     async def from_message(self, request: WebRequest) -> bytes:
@@ -170,6 +175,8 @@ class TaskPages(Pages):
 
     async def _open(self, request: WebRequest, key: str, name: str) -> Task:
         view = await self._cloud.calendars.open(request.login.name, key)
+        if not view.shows_tasks:
+            raise NotAllowed(tr("Guests cannot do this."))
         return await self._tasks.open(view, name)
 
     def _now(self, request: WebRequest) -> datetime:

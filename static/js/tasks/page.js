@@ -6,6 +6,7 @@ import { isComposing, shortcutKey, tr } from "../core/i18n.js";
 import { leaveTo } from "../core/leaving.js";
 import { openerOf } from "../core/menu.js";
 import { isTyping } from "../core/navigation.js";
+import { connectBoard } from "./board.js";
 import { openTask } from "./dialog.js";
 import { formThatSets } from "./edits.js";
 import { enhanceTask } from "./form.js";
@@ -37,7 +38,7 @@ function choose(row, { name, value }) {
 
 menu?.addEventListener("click", ({ target }) => {
   const [row, choice] = [openerOf(menu)?.closest("li"), target instanceof Element && target.closest("button")];
-  if (row && choice) {
+  if (row && choice && choice.name !== "column") {
     menu.hidePopover();
     choose(row, choice);
   }
@@ -55,7 +56,8 @@ document.addEventListener("keydown", (event) => {
   }
 });
 
-if (byId("task-view")) {
+if (menu) {
+  connectBoard(menu);
   followViews();
 }
 if (task) {

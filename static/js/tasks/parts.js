@@ -5,23 +5,46 @@ import { loadPage } from "../core/navigation.js";
 import { allAnswered } from "../core/notice.js";
 
 let latest = 0;
+/** @type {AbortSignal | undefined} */
+let hold;
 
 const parts = () => /** @type {HTMLElement[]} */ ([...document.querySelectorAll("[data-task-part]:not(dialog:not([open]) *)")]);
 /** @param {HTMLElement} part */
 const sourceOf = (part) => part.dataset.taskPart || location.href;
 
+/** Keep the parts as they are until `signal` is aborted, such as during a drag. @param {AbortSignal} signal */
+export function holdParts(signal) {
+  hold = signal;
+}
+
+/** Wait until no part is held, and none of their menus is open. */
+async function untilUnused() {
+  const menu = document.querySelector(":is(#task-menu, [data-task-part] .menu):popover-open");
+  const [user, end] = menu ? [menu, "toggle"] : [hold?.aborted ? null : hold, "abort"];
+  if (user) {
+    await new Promise((resolve) => { user.addEventListener(end, resolve, { once: true }); });
+    await untilUnused();
+  }
+}
+
+/** Replace a part, and keep the titles that the user is typing for new tasks. @param {HTMLElement} part @param {Document} page */
+function replaceKeepingTitles(part, page) {
+  const fields = /** @type {HTMLInputElement[]} */ ([...part.querySelectorAll("[data-adds-to] [name=title]")]);
+  replacePart(part, page);
+  for (const { id, value, selectionStart, selectionEnd } of fields.filter((each) => each.value && !each.isConnected)) {
+    Object.assign(document.getElementById(id) ?? {}, { value, selectionStart, selectionEnd });
+  }
+}
+
 /** @param {string} url @param {number} turn */
 async function replaceFrom(url, turn) {
   // After a failure, the page keeps what it shows until the next change.
   const page = await loadPage(url).catch(() => null);
-  const menu = document.querySelector("#task-menu:popover-open");
-  while (menu?.matches(":popover-open")) {
-    await new Promise((resolve) => { menu.addEventListener("toggle", resolve, { once: true }); });
-  }
+  await untilUnused();
   const focused = document.activeElement;
   // Ignore an outdated response, which lacks changes that the page already shows.
   if (page && turn === latest) {
-    parts().filter((each) => sourceOf(each) === url).forEach((each) => replacePart(each, page));
+    parts().filter((each) => sourceOf(each) === url).forEach((each) => replaceKeepingTitles(each, page));
   }
   if (focused && !focused.isConnected && document.activeElement === document.body) {
     refocus(focused);

@@ -47,7 +47,7 @@ function tick(box, form) {
     return;
   }
   body.set("seen", seenTasks(form).seen ?? "");
-  const stays = (isDone && body.get("at")) || row.closest("#task");
+  const stays = (isDone && body.get("at")) || row.closest("#task") || row.matches(".board [data-depth='1']");
   change(form.action, body, isDone ? tr("Task done") : tr("Task reopened"), (isApplied) => {
     box.checked = isDone === isApplied;
     if (!stays) {
