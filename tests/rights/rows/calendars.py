@@ -201,6 +201,8 @@ EVENTS = [
         f"POST {PAGE}/move/$event etag=$etag&start=2023-11-16T10:00&end=2023-11-16T11:00", EDIT
     ),
     changes(f"POST {PAGE}/notes/$event", EDIT),
+    does(f"POST {PAGE}/notes-guests/$event withdraw=yes", EDIT, given=f"POST {PAGE}/notes/$event"),
+    does(f"(PUT|DELETE) {API}/events/$event/notes/guests", EDIT, given=f"POST {PAGE}/notes/$event"),
     sees(
         f'POST /chat/previews {{"links": ["({PAGE}/events/$event|/calendar/event?uid=$uid)"]}}',
         READ,
