@@ -24,11 +24,13 @@ GROUP = Thing("group_booking_page", MANAGER, {READ: MANAGERS, MANAGE: MANAGERS})
 API = "/api/v1/booking-pages"
 _START_S = 1_700_103_600  # 03:00 UTC, two days after that of the world
 _SECRET = "b" * 32
-_FORM = "title=New&time_zone=UTC&hours-0=3-4&duration_minutes=30&horizon_days=9&calendar=$calendar"
+_FORM = (
+    "title=New&time_zone=UTC&hours-0=03-04&duration_minutes=30&horizon_days=9&calendar=$calendar"
+)
 
 
 def _settings(title):
-    hours = ", ".join(['"3-4"'] * 7)
+    hours = ", ".join(['"03-04"'] * 7)
     return (
         f'{{"title": "{title}", "time_zone": "UTC", "hours": [{hours}], "calendar": "$calendar"}}'
     )

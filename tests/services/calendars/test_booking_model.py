@@ -139,7 +139,7 @@ class Run:
         settings = {
             "title": "Hours",
             "time_zone": self.zone,
-            "hours": tuple(choice(("0-4, 23-24", "1-2:30", "2:15-5, 22-24")) for _ in range(7)),
+            "hours": tuple(choice(("0-4, 23-24", "01-02:30", "02:15-05, 22-24")) for _ in range(7)),
             "duration_minutes": choice((30, 45, 60)),
             "buffer_minutes": choice((0, 15)),
             "notice_hours": choice((0, 5)),

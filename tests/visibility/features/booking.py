@@ -14,7 +14,7 @@ _API = "/api/v1/booking-pages"
 def create_page(world):
     client = world.user()
     page = world.model.add(BookingPage, client.actor, world.mark())
-    body = {"title": page.title, "time_zone": "UTC", "hours": ["3-9"] * 7, "calendar": "default"}
+    body = {"title": page.title, "time_zone": "UTC", "hours": ["03-09"] * 7, "calendar": "default"}
     created = client.do(f"POST {_API}", body).json
     page.id, page.url = created["key"], created["path"]
 

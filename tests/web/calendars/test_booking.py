@@ -35,11 +35,32 @@ class HoursTests(SynchronousTestCase):
             ("9-5pm", "09:00-17:00"),
             ("10pm-12am", "22:00-24:00"),
             ("", ""),
+            ("10-12, 2-4", "10:00-12:00, 14:00-16:00"),
+            ("9:00-13:00, 2:30-4", "09:00-13:00, 14:30-16:00"),
+            ("9-5", "09:00-17:00"),
+            ("11-1", "11:00-13:00"),
+            ("6-22", "06:00-22:00"),
+            ("02:00-04:00, 5-6", "02:00-04:00, 05:00-06:00"),
+            ("22-2", "22:00-02:00"),
+            ("10pm-2am", "22:00-02:00"),
+            ("20:00-10:00", "20:00-10:00"),
+            ("08:00-08:00", "08:00-08:00"),
         ):
             self.assertEqual(hours_text(parse_hours(typed)), stored)
 
     def test_unclear_hours_are_refused(self):
-        for typed in ("9", "9-5", "9-25", "9-12, 11-14", "9:75-12", "closed"):
+        for typed in (
+            "9",
+            "2-4",
+            "18-8",
+            "10-12, 7-9",
+            "24-2",
+            "22-2, 23-24",
+            "9-25",
+            "9-12, 11-14",
+            "9:75-12",
+            "closed",
+        ):
             self.assertRaises(BadBookingPage, parse_hours, typed)
 
     def test_a_day_has_no_more_periods_than_its_field_can_hold(self):
@@ -263,10 +284,10 @@ class OwnerTests(BookingCase):
 
     async def test_the_form_keeps_its_input_and_creates_a_page(self):
         await self.browser.get("/calendar/booking-page")
-        fields = {"title": "Tea", "time_zone": "New York", "hours-2": "9-5"}
+        fields = {"title": "Tea", "time_zone": "New York", "hours-2": "2-4"}
         fields |= {"duration_minutes": "30", "horizon_days": "7"}
         page = await self.browser.post("/calendar/booking-page", fields)
-        self.assertIn("“9-5” is not a period", html.unescape(page.text))
+        self.assertIn("“2-4” can mean two different times", html.unescape(page.text))
         self.assertIn('value="Tea"', page.text)
         await self.browser.post("/calendar/booking-page", fields | {"hours-2": "9-10"})
         (page,) = (await self.api.call("GET", "/booking-pages"))["pages"]

@@ -16,10 +16,12 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import account_name, tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base
+from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.base.records import Identity, Row, name_of
 from penncloud.services.base.rights import Manage
 from penncloud.services.calendars.booking.rows import (
     BOOKING_LINK,
+    MAINTENANCE,
     OWNER_ROWS,
     PAGES,
     BookingPage,
@@ -27,7 +29,9 @@ from penncloud.services.calendars.booking.rows import (
 from penncloud.services.calendars.booking.settings import (
     BOOKING_FIELDS,
     BadBookingPage,
+    BookingSettings,
     check_bookable,
+    has_new_rules,
 )
 from penncloud.services.calendars.calendars import FEATURE, Calendars
 from penncloud.services.calendars.scheduling.rooms import Room, Rooms
@@ -94,11 +98,11 @@ class BookingPages:
     async def create(self, user: str, calendar: str, values: Mapping[str, Any]) -> BookingPage:
         """Create a page with a link, for the owner of the calendar with this key.
 
-        Raises BadBookingPage, NoSuchCollection and NotAllowed.
+        Raises BadBookingPage, NoSuchCollection, NotAllowed and UpgradePending.
         """
         view = await self._chosen(user, calendar)
         settings = BOOKING_FIELDS.create(values)
-        check_bookable(settings)
+        await self._check(settings)
         await self._check_room(settings.room)
         page = BookingPage(
             id=self._common.environment.entropy(8).hex(),
@@ -134,12 +138,17 @@ class BookingPages:
             raise BadBookingPage(tr("choose a calendar of {owner}", owner=account_name(page.owner)))
         await self._check_room(values.get("room", ""))
 
+        settings = BOOKING_FIELDS.merge(values, page.settings, base)
+        await self._check(settings)
+
         def merge(old: BookingPage) -> BookingPage:
-            settings = BOOKING_FIELDS.merge(values, old.settings, base)
-            check_bookable(settings)
+            if old.settings != page.settings:
+                raise Conflict(0, None)
             chosen = base.merge({"calendar": view.collection.id}, {"calendar": old.calendar})
             return replace(old, settings=settings, **chosen)
 
+        if settings.reminder_hours != page.settings.reminder_hours:
+            await self._common.jobs.expect_change(MAINTENANCE, page.owner)
         return await self._change(page, merge) or page
 
     @retry_on_conflict
@@ -311,6 +320,11 @@ class BookingPages:
 
     async def _find_room(self, name: str) -> Room | None:
         return next((each for each in await self._rooms.all() if each.name == name), None)
+
+    async def _check(self, settings: BookingSettings) -> None:
+        check_bookable(settings)
+        if has_new_rules(settings):
+            await self._common.migrations.require_finalized(NEW_FORMATS)
 
     async def _check_room(self, name: str) -> None:
         if name and not await self._find_room(name):

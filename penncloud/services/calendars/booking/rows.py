@@ -32,7 +32,7 @@ UID_PREFIX: Final = BOOKING_PREFIX
 
 MAINTENANCE: Final = JobKind(
     "booking-maintenance",
-    "Notifies owners of bookings, and removes unconfirmed and past bookings.",
+    "Notifies owners of bookings, reminds visitors, and removes unconfirmed and past bookings.",
     delay_s=120.0,
     is_per_owner=True,
 )
@@ -90,6 +90,8 @@ class BookingRequest(Stored, frozen=True, kw_only=True):
     address: str
     time_zone: str
     expires_s: int
+    answer: str = ""  # to the page's question
+    client: str = ""  # the network address whose limit the confirmation gives back
 
 
 class Booking(Stored, frozen=True, kw_only=True):
@@ -98,6 +100,8 @@ class Booking(Stored, frozen=True, kw_only=True):
     visitor: a digest of the address, so that no personal data outlives the event.
     review_s: when the job checks whether the event is over.
     is_link_ended: a thief may have the mail with the visitor's link.
+    reminded_s: the start of which the visitor has been reminded.
+    is_told_of_absence: the visitor has been told that the host is disabled.
     """
 
     page: str
@@ -108,6 +112,8 @@ class Booking(Stored, frozen=True, kw_only=True):
     time_zone: str
     review_s: int
     is_link_ended: bool = False
+    reminded_s: int = 0
+    is_told_of_absence: bool = False
 
 
 class BookingNews(Stored, frozen=True, kw_only=True):
@@ -131,6 +137,7 @@ class RoomClaim(Stored, frozen=True, kw_only=True):
     start_s: int
     end_s: int
     expires_s: int
+    buffer_s: int = 0
 
 
 OWNER_ROWS: Final = RowKind("booking/{owner}", "The booking pages of an owner.")

@@ -20,7 +20,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import Row
-from penncloud.services.calendars.booking.hours import bookable_period, free_starts
+from penncloud.services.calendars.booking.hours import Taken, bookable_period, free_starts
 from penncloud.services.calendars.booking.rows import (
     CLAIM_ROW,
     CLAIMS,
@@ -94,7 +94,9 @@ class Slots:
             claims = await self._claims.get(CLAIMS[page.settings.room], [])
             busy += await self._busy_room(page, claims, span, without_uid)
         starts = [each.start_s for each in booked if each.item.uid.startswith(uid_prefix(page))]
-        return list(free_starts(page.settings, first_s, stop_s, busy, starts))
+        length_s = page.settings.duration_minutes * 60
+        taken = [Taken(*each) for each in busy]
+        return free_starts(page.settings, (first_s, stop_s), length_s, taken, starts)
 
     async def check(self, page: BookingPage, start_s: int, without_uid: str = "") -> None:
         """Raise SlotTaken unless a free slot begins at this time."""

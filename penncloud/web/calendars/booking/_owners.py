@@ -114,7 +114,7 @@ class OwnerPages:
             else:
                 with ask_on_conflict(_LABELS, form):
                     await self._pages.edit(user, page.key, calendar, values, read_base(form))
-        except BadBookingPage as error:
+        except (BadBookingPage, UpgradePending) as error:
             return await self._form(request, page, form, sentence(error))
         return see_other(request, f"{_LIST}?done=saved")
 
@@ -129,7 +129,8 @@ class OwnerPages:
         hours = tuple(
             hours_text([(start, end)]) if day in chosen.work_days else "" for day in range(7)
         )
-        return BookingSettings(title="", time_zone=str(time_zone(request)), hours=hours)
+        zone = str(time_zone(request))
+        return BookingSettings(title="", time_zone=zone, hours=hours, reminder_hours=24)
 
     async def _form(
         self,
