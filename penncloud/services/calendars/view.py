@@ -38,6 +38,7 @@ from penncloud.platform.i18n import Listed, Number, tr, trc
 from penncloud.platform.scheduling.long_work import Pace, chunks, paced, paced_sorted
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.rights import Edit, Level, Manage, NotAllowed, Read, Right
+from penncloud.services.calendars.booked import without_visitor
 from penncloud.services.calendars.cells import PERSONAL_ROWS, VISITED
 from penncloud.services.calendars.ical.alarms import (
     OWNER,
@@ -835,7 +836,7 @@ class CalendarView(Generic[_Checked_co]):
         else:
             data = seen_by(data, self.whose)
             if not self.user and stored.uid.startswith(BOOKING_PREFIX):
-                data = _without_booker(data)
+                data = without_visitor(data)
         etag, notes = stored.etag + self._suffix, {} if is_masked else stored.notes
         header = None if is_masked else stored.header
         return Item(
@@ -856,14 +857,6 @@ class CalendarView(Generic[_Checked_co]):
     @property
     def _suffix(self) -> str:
         return "" if self.can_read else _TIMES_ONLY
-
-
-def _without_booker(data: bytes) -> bytes:
-    """Return a booking for a public link. Its title is "PAGE: NAME", and the name can contain anything."""
-    calendar = CalendarObject(data).calendar.copy()
-    for event in calendar.named("VEVENT"):
-        event.set_text("SUMMARY", event.text("SUMMARY").partition(": ")[0])
-    return calendar.encode()
 
 
 def is_private(trashed: Trashed, user: str) -> bool:
