@@ -45,8 +45,8 @@ from penncloud.services.calendars.cells import CALENDAR_ROWS, LINK_ROW, PERSONAL
 from penncloud.services.calendars.consequences import calendar_consequences
 from penncloud.services.calendars.editing import Editor
 from penncloud.services.calendars.event_notes import EventAudiences, EventNotes
-from penncloud.services.calendars.guest_tasks import reassign_tasks, task_list_item
 from penncloud.services.calendars.given_access import GivenCalendars
+from penncloud.services.calendars.guest_tasks import reassign_tasks, task_list_item
 from penncloud.services.calendars.ical.alarms import REMIND
 from penncloud.services.calendars.invited_groups import tell_of_release
 from penncloud.services.calendars.leaving import (

@@ -599,7 +599,9 @@ class CalendarView(Generic[_Checked_co]):
 
     def can_change(self, item: Item) -> bool:
         """Return whether the user can change an object. Only the rights of a guest need it parsed."""
-        is_withheld = item.is_masked or (is_guest(self.user) and not self._suits_guest(item.content))
+        is_withheld = item.is_masked or (
+            is_guest(self.user) and not self._suits_guest(item.content)
+        )
         return self.can_write and not is_withheld
 
     @property

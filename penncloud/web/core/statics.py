@@ -46,9 +46,12 @@ _TYPES: Final = {
 _MINIFIED: Final = "vendor/minified.json"
 _MAX_JOINED_BYTES: Final = 8 * 1024 * 1024
 _NO_EXPIRY: Final = b"public, max-age=31536000, immutable"
-# This worker decodes images in PDF files with WebAssembly.
-_PDF_WORKER: Final = "vendor/pdfjs/pdf.worker.min.mjs"
-_PDF_WORKER_POLICY: Final = b"default-src 'none'; script-src 'self' 'wasm-unsafe-eval'"
+# These workers decode the images of PDF files, and check spelling, with WebAssembly.
+_WASM_POLICY: Final = b"default-src 'none'; script-src 'self' 'wasm-unsafe-eval'"
+_WORKER_POLICIES: Final = {
+    "vendor/pdfjs/pdf.worker.min.mjs": _WASM_POLICY,
+    "js/word/spelling/worker.js": _WASM_POLICY + b"; connect-src 'self'",
+}
 # Smaller files are not compressed.
 _MIN_COMPRESSED_BYTES: Final = 512
 # Reading and compressing a larger file would stall other requests, so a thread does it.
@@ -203,8 +206,8 @@ class Statics:
             if found.size_bytes > _MAX_INLINE_BYTES:
                 await run_in_thread(found.body, _gets_gzip(request, found))
             request.setHeader(b"cache-control", _NO_EXPIRY)
-            if name == _PDF_WORKER:
-                request.setHeader(b"content-security-policy", _PDF_WORKER_POLICY)
+            if policy := _WORKER_POLICIES.get(name.removeprefix(PREFIX)):
+                request.setHeader(b"content-security-policy", policy)
             return self._respond(request, found)
 
         @app.route("/static/<version>/languages/<language>.js", access="open")

@@ -1,0 +1,3 @@
+from tests.edits.table import NoEdit
+
+ROWS = [NoEdit("sets one named state", "/file/word/dictionary")]
