@@ -54,6 +54,7 @@ from penncloud.services.identity.logins.revocation import END_ADMINISTRATION, FI
 from penncloud.services.identity.logins.secrets import LoginSecrets
 from penncloud.services.identity.oidc.links import LINK_ROWS, OidcLinks, forget_link, public_link
 from penncloud.services.identity.people import FOLLOW_PROFILE, People
+from penncloud.services.identity.personal_dictionary import PersonalDictionary
 from penncloud.services.identity.presence import PRESENCE_ROW
 from penncloud.services.identity.profiles import (
     DIRECTORY_ROW,
@@ -89,6 +90,7 @@ class IdentityFeature(Feature):
         ("token/ID", "API tokens"),
         ("two-factor", "second factors"),
         ("photo/large", "the profile photo"),
+        ("personal-dictionary", "the personal dictionary"),
         ("to/FEATURE/ITEM/GRANTEE", "shares with others"),
         ("from/FEATURE/OWNER/ITEM", "shares from others"),
     )
@@ -222,6 +224,8 @@ class IdentityFeature(Feature):
             yield json_file("guest.json", without_unknown(fields))
         if photo := await self._services.people.photo(owner, is_large=True):
             yield small_file("photo.jpg", photo.content)
+        if words := await PersonalDictionary(self._table, owner).words():
+            yield small_file("dictionary.txt", "".join(f"{each}\n" for each in words).encode())
 
     async def restore(self, saved: Self, restoration: Restoration) -> None:
         """Fill the empty fields in the profile of an account that was created again."""
