@@ -15,7 +15,9 @@ from penncloud.services.base.rights import SYSTEM
 from penncloud.services.formats.addresses import Address
 from penncloud.services.identity.accounts import NameTaken
 from penncloud.services.identity.guests.guests import (
+    CODE_REQUESTS,
     INVITATION_S,
+    MAILS_OF_INVITER,
     MAILS_TO_GUEST,
     NEW_GUESTS,
     CannotInvite,
@@ -177,13 +179,44 @@ class LoginTests(GuestCase):
             self.assertEqual(answer.header("location"), location)
         self.assertTrue(await self.is_logged_in(gina))
 
+    async def test_codes_that_were_used_do_not_count_against_the_limits(self):
+        for _ in range(CODE_REQUESTS.events - 1):
+            await self.cloud.throttle.add(CODE_REQUESTS, "127.0.0.1")
+        for number in range(1, 13):
+            browser = self.frontend.browser()
+            self.assertIn("we have sent", (await self.ask_for_code(browser)).text)
+            self.assertEqual(len(self.sent), number)
+            await self.confirm(browser, self.mailed_link())
+            self.assertTrue(await self.is_logged_in(browser))
+
+    async def test_the_page_announces_no_code_beyond_the_limit_whoever_is_a_guest(self):
+        for address in (ADDRESS, "nobody@b.test"):
+            pages = [await self.ask_for_code(self.frontend.browser(), address) for _ in range(4)]
+            self.assertEqual(["we have sent" in x.text for x in pages], [True, True, True, False])
+            self.assertIn('name="code"', pages[-1].text)
+        self.assertEqual(len(self.sent), 3)
+
+    async def test_a_guest_who_logs_in_stops_counting_against_the_inviter_once(self):
+        self.name = (await self.guests.invite("ada", "new@b.test")).name
+        await self.guests.tell("ada", self.name, "Plan", "/")
+        for limit in (NEW_GUESTS, MAILS_OF_INVITER):
+            for _ in range(limit.events - 1):
+                await self.cloud.throttle.add(limit, "ada")
+        for _ in range(2):
+            await self.guests.log_in(self.name, await self.guests.codes.create(self.name, DAY_S))
+        await self.guests.invite("ada", "next@b.test")
+        with self.assertRaises(CannotInvite):
+            await self.guests.invite("ada", "more@b.test")
+        told = [await self.guests.tell("ada", self.name, "Plan", "/") for _ in range(2)]
+        self.assertEqual(told, [True, False])
+
     async def test_strangers_cause_few_mails_and_learn_nothing(self):
         stranger = self.frontend.browser()
-        pages = {
-            (await self.ask_for_code(stranger, x)).text.replace(x, "")
-            for x in [ADDRESS] * 5 + ["no@b.test"]
-        }
-        self.assertEqual(len(pages), 1)
+        pages = [
+            [(await self.ask_for_code(stranger, x)).text.replace(x, "") for _ in range(5)]
+            for x in (ADDRESS, "no@b.test")
+        ]
+        self.assertEqual(pages[0], pages[1])
         self.assertEqual([each[0] for each in self.sent], [ADDRESS] * 3)
 
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 import hashlib
 import math
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final
 
 from attrs import frozen
@@ -20,7 +21,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.platform.stored import Stored
 from penncloud.services.base.records import Column, Row, RowKind, json_of
-from penncloud.store.table import Table
+from penncloud.store.table import Table, Unavailable
 
 _MAX_AHEAD_S: Final = 900.0
 
@@ -60,7 +61,7 @@ _COUNTS: Final = THROTTLE_ROWS.columns(
 
 
 class Throttle:
-    """A rate limiter that counts events by key. Every method raises Unavailable if the store times out.
+    """A rate limiter that counts events by key. Its methods raise Unavailable if the store times out.
 
     `now` returns Unix seconds.
     """
@@ -113,14 +114,18 @@ class Throttle:
         await row.update(column, increase)
 
     async def refund(self, limit: Limit, key: str) -> None:
-        """Take back an event that has proven legitimate. Call it at most once for each event."""
+        """Take back an event that has proven legitimate. Call it at most once for each event.
 
-        def decrease(stored: _Count | None) -> _Count:
+        It raises nothing, because the action that was the proof has succeeded.
+        """
+
+        def decrease(stored: _Count | None) -> _Count | None:
             count = self._current(limit, stored)
-            return replace(count, events=max(count.events - 1, 0))
+            return replace(count, events=count.events - 1) if count.events else stored
 
         row, column = self._counter(limit, key)
-        await row.update(column, decrease)
+        with suppress(Unavailable):
+            await row.update(column, decrease)
 
     async def forget(self, limit: Limit, key: str) -> None:
         """Delete the counter of a key that no longer exists."""

@@ -66,11 +66,12 @@ class GuestLogin(Pages):
         form = request.form()
         typed, target = form.text("address"), local_path(form.text("next", "/"))
         try:
-            address = await self._cloud.guests.request_code(typed, request.client_address)
+            asked = await self._cloud.guests.request_code(typed, request.client_address)
         except CannotInvite as error:
             return self._page(request, "address", target, message_of(error), address=typed)
         request.set_cookie(_TARGET_COOKIE, quote(target, safe=""), _TARGET_S)
-        return self._page(request, "code", target, address=address)
+        is_limited = not asked.is_within_limits
+        return self._page(request, "code", target, address=asked.address, is_limited=is_limited)
 
     async def log_in(self, request: WebRequest) -> bytes:
         cloud, form = self._cloud, request.form()
@@ -132,7 +133,7 @@ class GuestLogin(Pages):
     def _page(
         self, request: WebRequest, step: str, target: str, problem: str = "", **values: Any
     ) -> bytes:
-        values = {"step": step, "target": target, "address": "", **values}
+        values = {"step": step, "target": target, "address": "", "is_limited": False, **values}
         return self._context.page(request, "guests/login.html", problem, **values)
 
 

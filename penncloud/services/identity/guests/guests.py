@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
-from typing import Final
+from typing import Final, NamedTuple
 from urllib.parse import urlencode
 
 from attrs import frozen
@@ -56,10 +56,20 @@ NEW_GUESTS: Final = Limit("new-guests", 100, _DAY_S)
 MAILS_OF_INVITER: Final = Limit("guest-mails", 300, _DAY_S)
 MAILS_TO_GUEST: Final = Limit("mails-to-guest", 20, _DAY_S)
 CODE_REQUESTS: Final = Limit("guest-codes", 100, 3600.0)
+# The purposes for `StrangerMail`.
+_CODES: Final = "guests"
+_REQUESTS: Final = "guest-requests"
 _MAX_ADDRESS_BYTES: Final = 254  # RFC 5321 4.5.3.1.3
 _MAX_TITLE_CHARS: Final = 100
 _AT_ONCE: Final = 16
 _log: Final = Logger()
+
+
+class CodeRequest(NamedTuple):
+    """The normalized address that a login code was requested for, and whether a guest would get it."""
+
+    address: str
+    is_within_limits: bool
 
 
 class CannotInvite(PennCloudError):
@@ -204,18 +214,42 @@ class Guests:
         )
         return True
 
-    async def request_code(self, typed: str, client_address: str) -> str:
-        """Mail a login code to an address if it is a guest's. Return the normalized address in any case.
+    async def request_code(self, typed: str, client_address: str) -> CodeRequest:
+        """Mail a login code to an address if it is a guest's. The result does not depend on that.
 
         Raises CannotInvite, TooManyAttempts.
         """
         address = self.outside_address(typed)
         await self._services.throttle.take(CODE_REQUESTS, client_key(client_address))
+        is_within_limits = await self._count_request(address, client_address)
         # The caller does not wait, because the response time would reveal that the guest exists.
         Deferred.fromCoroutine(self._send_code(address, client_address)).addErrback(
             lambda failure: _log.failure("cannot send a code to a guest", failure)
         )
-        return address
+        return CodeRequest(address, is_within_limits)
+
+    async def _count_request(self, address: str, client_address: str) -> bool:
+        """Return whether the limits would allow a mail if every requested address were a guest's.
+
+        The mails have their own counters, so that invented addresses cannot keep guests from logging in.
+        """
+        try:
+            await self._services.stranger_mail.admit(
+                _REQUESTS, comparable(address), address, client_address
+            )
+        except TooManyAttempts:
+            return False
+        return True
+
+    async def _refund(self, guest: Guest, client_address: str, *, is_first_login: bool) -> None:
+        """Take a login back from the limits against abuse: it proves that the guest wanted the mail."""
+        throttle, mails = self._services.throttle, self._services.stranger_mail
+        await throttle.refund(CODE_REQUESTS, client_key(client_address))
+        await mails.refund(_REQUESTS, comparable(guest.address), guest.address, client_address)
+        await mails.refund(_CODES, guest.name, guest.address, client_address)
+        if is_first_login and guest.inviter:
+            for limit in (NEW_GUESTS, MAILS_OF_INVITER):
+                await throttle.refund(limit, name_of(guest.inviter))
 
     async def _report_unsent(self, inviter: str, guest: Guest, path: str) -> None:
         """Notify the inviter that a mail to a guest was not sent, at most once a day per guest."""
@@ -235,7 +269,7 @@ class Guests:
             return
         try:
             await self._services.stranger_mail.admit(
-                "guests", guest.name, guest.address, client_address
+                _CODES, guest.name, guest.address, client_address
             )
         except TooManyAttempts:
             return
@@ -277,7 +311,12 @@ class Guests:
         proof = await self._services.authenticator.check(GuestCode(name, code), address)
         if proof is None:
             return None
-        return await self._services.sessions.start_guest(name, proof.use_up, device, address)
+        guest = await self.admitted(name)
+        is_first_login = not await self._services.accounts.last_login(name)
+        session = await self._services.sessions.start_guest(name, proof.use_up, device, address)
+        if guest and session:
+            await self._refund(guest, address, is_first_login=is_first_login)
+        return session
 
     def outside_address(self, typed: str) -> str:
         """Normalize a guest's external mail address for storage. Raises CannotInvite."""
