@@ -144,6 +144,8 @@ class Recovery:
         if was_invited:
             logins = self._common.authenticator.logins
             await logins.signed_up(name, client_address, "sign up by invitation")
+        else:
+            await self._common.authenticator.refund_recovery(name, client_address)
         return account
 
     async def is_invited(self, name: str) -> bool:

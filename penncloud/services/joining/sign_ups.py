@@ -56,7 +56,7 @@ class SignUps:
             await common.accounts.check_new(name, password)
             await common.invitations.reserve(invitation, name)
         account = await common.authenticator.sign_up(
-            name, password, client_address, creator_token=creator_token
+            name, password, client_address, creator_token=creator_token, is_invited=needs_invitation
         )
         if needs_invitation:
             await common.invitations.delete(invitation)

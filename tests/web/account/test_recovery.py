@@ -3,6 +3,8 @@ from __future__ import annotations
 import re
 from urllib.parse import urlsplit
 
+from penncloud.services.base.rights import SYSTEM
+from penncloud.services.joining.feature import JoiningFeature
 from tests.web.core.case import FrontendCase
 from tests.web.frontend import Answer, Browser
 
@@ -50,6 +52,16 @@ class RecoveryTests(FrontendCase):
         for _ in range(4):
             self.assertEqual((await self.ask("anna")).status, 200)
         self.assertEqual((await self.ask("anna")).status, 429)
+
+    async def test_a_link_that_was_used_does_not_count(self) -> None:
+        await self.sign_up("anna")
+        cloud = self.frontend.context.cloud
+        for _ in range(5):
+            await self.ask("anna")
+        token = await cloud.accounts.create_reset_token("anna", SYSTEM)
+        recovery = cloud.feature(JoiningFeature).recovery
+        await recovery.choose_password("anna", token, "another good password", "127.0.0.1")
+        self.assertEqual([(await self.ask("anna")).status for _ in range(2)], [200, 429])
 
     async def test_mail_address_as_name(self) -> None:
         """The user's mail address names the same account, so it has the same limit."""

@@ -322,6 +322,11 @@ class Authenticator:
         counters = [(_RECOVERIES, name), (_BY_ADDRESS, client_key(address))]
         await self._limit_failures(counters, attempt)
 
+    async def refund_recovery(self, name: str, address: str) -> None:
+        """Stop counting a password reset request, because its link has been used."""
+        await self._throttle.refund(_RECOVERIES, name)
+        await self._throttle.refund(_BY_ADDRESS, client_key(address))
+
     async def end_lockout(self, name: str) -> None:
         """Give an account's passwords and codes fresh counters, as an administrator's new password does."""
         await USER_ROWS.open(self._table, name).put(PASSWORD_SET_BY_ADMINISTRATOR, self._now())
@@ -588,14 +593,21 @@ class Authenticator:
         return opened
 
     async def sign_up(
-        self, name: str, password: str, address: str, *, creator_token: str = ""
+        self,
+        name: str,
+        password: str,
+        address: str,
+        *,
+        creator_token: str = "",
+        is_invited: bool = False,
     ) -> Account:
-        """Create an account for a client with this network address.
+        """Create an account for a client with this network address. Invited people have no rate limit.
 
         Raises TooManyAttempts and the errors of `Accounts.create`, which also describes `creator_token`.
         """
         client = client_key(address)
-        await self._throttle.take(_SIGN_UPS, client)
+        if not is_invited:
+            await self._throttle.take(_SIGN_UPS, client)
         account = await self._accounts.create(
             name, password, creator_token=creator_token, client=client
         )
