@@ -135,11 +135,10 @@ class _PublicPages(Pages):
         except BadLink as error:
             return page(sentence(error), 404)
         if is_done and address:
-            roster = subscriptions.roster(mailing_list)
             if is_joining:
-                await roster.subscribe(address)
+                await subscriptions.confirm(mailing_list, address, request.client_address)
             else:
-                await roster.unsubscribe(address)
+                await subscriptions.roster(mailing_list).unsubscribe(address)
         return page(
             list=mailing_list,
             address=address,

@@ -72,7 +72,9 @@ class _Pages:
             state = response.get("state", "")
             pending = await self._authorizations.take(request.login, provider, state)
             texts, accounts = _texts(pending.form), self._accounts(request)
-            account = await self._authorizations.finish(accounts, provider, pending, response)
+            account = await self._authorizations.finish(
+                request.login.name, accounts, provider, pending, response
+            )
         except _REFUSALS as error:
             return self._page(request, provider, texts, sentence(error))
         return see_other(request, result_url("connect", account))

@@ -67,6 +67,17 @@ class ListPageTests(ApiCase):
         self.assertIn("Request a new link", (await self.visitor.post(link)).text)
         self.assertEqual(await self.states(), [])
 
+    async def test_a_confirmed_request_stops_counting_once(self):
+        link = await self.link("subscribe")
+        for _ in range(2):
+            await self.visitor.post("/lists/other", {"address": "kim@far.org"})
+        for _ in range(2):
+            await self.frontend.browser().send("POST", link)
+        answers = [
+            await self.visitor.post("/lists/other", {"address": "kim@far.org"}) for _ in range(2)
+        ]
+        self.assertEqual([each.status for each in answers], [303, 429])
+
     async def test_refusals_of_the_public_page(self):
         wrong = ["kim", "a@x.org, b@x.org", '"buy pills"@x.org', "a@[192.0.2.1]"]
         typed = [*wrong, *(f"kim+{n}@far.org" for n in range(4))]

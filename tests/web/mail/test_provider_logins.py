@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from penncloud.services.formats import base64url
 from penncloud.services.mail.imports.logins import LoginRefused
-from penncloud.services.mail.other_accounts.accounts import OtherAccounts
+from penncloud.services.mail.other_accounts.accounts import ATTEMPTS, OtherAccounts
 from penncloud.services.mail.other_accounts.authorization import (
     AUTHORIZATION_S,
     AUTHORIZATIONS,
@@ -98,6 +98,13 @@ class ProviderLoginTests(ProviderCase):
         for _ in range(VISITS.events - 1):
             await self.cloud.throttle.add(VISITS, "ada")
         self.assertEqual(["state" in await self.begin() for _ in range(2)], [True, False])
+
+    async def test_successful_logins_do_not_count_against_the_limits(self):
+        for limit in (VISITS, ATTEMPTS):
+            for _ in range(limit.events - 1):
+                await self.cloud.throttle.add(limit, "ada")
+        for _ in range(2):
+            await self.connect()
 
     async def test_an_unfinished_login_is_deleted_with_its_user(self):
         await self.begin()

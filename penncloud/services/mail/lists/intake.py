@@ -186,7 +186,9 @@ class Intake(ListReceiver):
         self, mailing_list: MailingList, code: str, to: Address, entry: NewEntry, origin: Origin
     ) -> None:
         address = _from_address(entry)
-        if code and await self._subscriptions.take_reply(mailing_list, address, code):
+        if code and await self._subscriptions.take_reply(
+            mailing_list, address, code, origin.client
+        ):
             return
         # After a forged request, an unmarked automatic reply would subscribe the victim.
         is_proven = self._is_proven_request(to, entry, origin)

@@ -69,6 +69,15 @@ class Subscriptions:
         language = column.delete() if locale == NEUTRAL else column.put(locale)
         await mailing_list.add_work([REQUESTS[address].put(request), language])
 
+    async def confirm(self, mailing_list: MailingList, address: str, client_address: str) -> None:
+        """Subscribe an address whose owner has confirmed the request. Raises TooManySubscribers."""
+        roster = self.roster(mailing_list)
+        is_new = await roster.find(address) is None
+        await roster.subscribe(address)
+        if is_new:  # A link works many times, but stands for one mail.
+            mails = self._common.stranger_mail
+            await mails.refund("subscribe", mailing_list.name, address, client_address)
+
     async def leave(self, mailing_list: MailingList, address: str) -> bool:
         """Unsubscribe an address whose owner has asked by mail, and send a confirmation.
 
@@ -82,7 +91,9 @@ class Subscriptions:
         await mailing_list.add_work([REQUESTS[address].put("goodbye")])
         return True
 
-    async def take_reply(self, mailing_list: MailingList, author: str, code: str) -> bool:
+    async def take_reply(
+        self, mailing_list: MailingList, author: str, code: str, client_address: str
+    ) -> bool:
         """Subscribe the author of a confirming reply. Return whether that worked. Raises BadAddress."""
         roster = self.roster(mailing_list)
         address = checked_address(author)
@@ -95,7 +106,7 @@ class Subscriptions:
         found = await roster.find(address)
         if found is None or found.state != "active":
             try:
-                await roster.subscribe(address)
+                await self.confirm(mailing_list, address, client_address)
             except TooManySubscribers:  # The page behind the link tells the reason.
                 return False
             await mailing_list.add_work([REQUESTS[address].put("welcome")])

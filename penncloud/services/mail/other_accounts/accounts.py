@@ -217,6 +217,7 @@ class OtherAccounts:
             raise
         await self._store.schedule_check(self._user, id_)
         await self._record("connect other account", stored)
+        await self._refund_attempt()
         if replaced is not None:
             await self._send_waiting(replaced)
         return status_of(stored)
@@ -239,6 +240,7 @@ class OtherAccounts:
                 raise
         else:
             await self._change(account, lambda old: replace(without_problem(old), sending=None))
+        await self._refund_attempt()
         await self._send_waiting(account)
         return await self.get(id_)
 
@@ -251,6 +253,7 @@ class OtherAccounts:
             await self._require_finalized()
             await self._begin_attempt()
             await self._try_aliases(account, added)
+            await self._refund_attempt()
         await self._store.change(self._user, account, lambda old: replace(old, aliases=aliases))
         await self._record("change aliases of other account", account)
         return await self.get(id_)
@@ -344,6 +347,10 @@ class OtherAccounts:
     async def _begin_attempt(self) -> None:
         await account_for(self._common.table, self._user, self._requester)
         await self._common.throttle.take(ATTEMPTS, self._user)
+
+    async def _refund_attempt(self) -> None:
+        """Stop counting an attempt whose login has succeeded, and so was no guess."""
+        await self._common.throttle.refund(ATTEMPTS, self._user)
 
     async def _try(
         self,

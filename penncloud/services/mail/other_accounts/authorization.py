@@ -147,6 +147,7 @@ class Authorizations:
 
     async def finish(
         self,
+        user: str,
         accounts: OtherAccounts,
         provider: MailProvider,
         pending: PendingAuthorization,
@@ -154,6 +155,7 @@ class Authorizations:
     ) -> AccountStatus:
         """Connect the account with the query of the callback. Also raises what `connect` raises."""
         tokens = await self._redeem(provider, pending, response)
+        await self._common.throttle.refund(VISITS, user)
         _require_grants(provider, tokens)
         login = ProviderLogin(
             provider.name, pending.client_id, tokens.refresh_token, FirstToken(tokens.access_token)
