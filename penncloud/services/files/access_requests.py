@@ -6,7 +6,7 @@ ordinary share, which tells the asker. The asker never learns whether the entry 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
 from attrs import frozen
@@ -84,6 +84,17 @@ class AccessRequests:
         for each in (await self._sharers(address.owner))[:MAX_TOLD]:
             await pool.start(self._common.notifications.add, each, notification)
         await pool.finish()
+
+    async def grant(
+        self, user: str, address: Address, asker: str, share: Callable[[], Awaitable[object]]
+    ) -> None:
+        """Answer a request by calling `share`. A granted request stops counting against its asker's limit."""
+        notifications, prefix = self._common.notifications, _prefix(address, asker)
+        news = await notifications.news(user)
+        await share()
+        if any(each.key.startswith(prefix) for each in news.notifications):
+            await notifications.clear(user, prefix)
+            await self._common.throttle.refund(REQUEST_LIMIT, asker)
 
     async def decline(self, user: str, address: Address, asker: str) -> None:
         """Remove a request from the notifications of a user. The asker is not told."""

@@ -6,6 +6,7 @@ is read fastest. For whomever it leads to something else, the id counts.
 
 from __future__ import annotations
 
+from functools import partial
 from urllib.parse import SplitResult, parse_qs, urlencode
 
 from penncloud.platform.i18n import Size, tr
@@ -118,7 +119,9 @@ class RequestPages(FilePages):
         if role == "none":
             await self._requests.decline(request.login.name, address, asker)
             return see_other(request, f"{url}&declined=1")
-        await self._cloud.sharing.share(request.login.name, entry, [asker], can_edit=role == "edit")
+        user = request.login.name
+        share = partial(self._cloud.sharing.share, user, entry, [asker], can_edit=role == "edit")
+        await self._requests.grant(user, address, asker, share)
         return see_other(request, url)
 
     @property

@@ -134,6 +134,14 @@ class RequestTests(AddressCase):
         self.assertEqual((await self.post("sam", "/file/ask", id=self.key)).status, 429)
         self.assertEqual(await self.requests("ann"), [])
 
+    async def test_a_granted_request_stops_counting_once(self):
+        for _ in range(REQUEST_LIMIT.events):
+            await self.post("sam", "/file/ask", id=self.key)
+        for role in ("view", "edit"):
+            await self.post("ann", "/file/request", id=self.key, user="sam", role=role)
+        answers = [await self.post("sam", "/file/ask", id=self.key) for _ in range(2)]
+        self.assertEqual([each.status for each in answers], [303, 429])
+
     async def test_simultaneous_requests_cannot_exceed_the_limit(self):
         for _ in range(REQUEST_LIMIT.events - 1):
             await self.cloud.throttle.add(REQUEST_LIMIT, "sam")
