@@ -54,14 +54,14 @@ class _HomePage(Pages):
         *rendered, (checklists, usage) = await self._parts.get_many(renderers)
         # The cloud's free space expires within seconds, and would take the cached part with it.
         usage = await self._cloud.space.added_to(usage)
-        rows: dict[str, str] = defaultdict(str)
+        areas: dict[str, str] = defaultdict(str)
         for card, html in zip(cards, rendered, strict=True):
-            rows[card.row] += str(html)
+            areas[card.area] += str(html)
         return self._context.page(
             request,
             "home.html",
             cards=tuple(cards),
-            rows=rows,
+            areas=areas,
             checklists=checklists,
             is_zone_known=zone is not UTC,
             storage=self._context.macro("components.html", "storage")(usage),

@@ -17,7 +17,7 @@ from functools import cached_property, partial
 from typing import Annotated, ClassVar, Final, Literal
 
 import msgspec
-from attrs import evolve, frozen
+from attrs import evolve, field, frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import Wording, tr, translate, trc, wording_of
@@ -218,12 +218,14 @@ class SourceNotifications:
     count: the number of new items, which can exceed the number of notifications.
     rows: the rows to watch for changes of this result.
     shown_count: the number shown beside the feature's name, if it differs from `count`.
+    response_urls: where to post the response to each invitation that waits for one, by its key.
     """
 
     notifications: Sequence[Notification]
     count: int
     rows: Sequence[bytes] = ()
     shown_count: int | None = None
+    response_urls: Mapping[str, str] = field(factory=dict)
 
 
 class Source:
@@ -271,6 +273,7 @@ class UserNotifications:
     push_since: float
     rows: Sequence[bytes]
     outdated: Sequence[str]
+    response_urls: Mapping[str, str]
     _shown_counts: Mapping[str, int]
 
     @property
@@ -428,6 +431,7 @@ class Notifications:
             push_since=loaded[_HAS_PUSH].value_or(0),
             rows=[row.name, *(each for answer in answers for each in answer.rows)],
             outdated=sorted({x.key for x in stored if x.source in known} - {x.key for x in found}),
+            response_urls={k: url for x in answers for k, url in x.response_urls.items()},
             shown_counts={
                 source.name: each.shown_count
                 for source, each in zip(sources, answers, strict=True)

@@ -27,14 +27,15 @@ class HomeCard:
 
     The HTML from `render` is cached in a `RowCache`, whose rules apply.
 
-    row: "top" has the whole width. "news" and "recent" have columns, in the order of `position`.
+    area: "top" has the whole width. "news" and "recent" are the two columns below it.
+    position: the order within the area.
     varies_with: what the HTML depends on, besides its rows and the user with their locale and zone.
     is_shown: reads nothing. While it is false, the card costs nothing.
     styles, scripts: paths below `static/`.
     """
 
     render: Callable[[Visit], Awaitable[str]]
-    row: Literal["top", "news", "recent"]
+    area: Literal["top", "news", "recent"]
     position: int = 0
     varies_with: Callable[[Visit], Hashable] = lambda _: None
     styles: Sequence[str] = ()

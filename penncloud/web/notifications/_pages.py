@@ -33,10 +33,12 @@ _LABELS: Final = {
 async def list_values(cloud: Cloud, user: str, *, is_home: bool = False) -> dict[str, Any]:
     """Return the values for `notifications/list.html`. Unread mail has its own lists and count."""
     sources = [x for x in cloud.notifications.shown_sources if x.name != "mail"]
-    shown = (await cloud.notifications.news(user, sources)).notifications
+    news = await cloud.notifications.news(user, sources)
+    shown = news.notifications
     return {
         "notifications": shown,
         "actors": await cloud.people.get_many(each.actor for each in shown),
+        "response_urls": news.response_urls,
         "is_home": is_home,
     }
 
