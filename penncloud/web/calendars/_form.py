@@ -71,7 +71,7 @@ _REFUSALS: Final = (
     QuotaExceeded,
 )
 # The fields that the form's URL can prefill.
-_PREFILLED: Final = ("title", "description", "attendees")
+_PREFILLED: Final = ("title", "description", "attendees", "place")
 
 
 def _proposed(query: Form, now: datetime, zone: tzinfo) -> When:
@@ -150,7 +150,8 @@ class EventForm(Pages):
         when = _proposed(request.query, now, zone)
         reminders = await self._default_reminders(request, when)
         calendar = request.query.text("calendar", DEFAULT)
-        typed = Typed(calendar, when, reminders=reminders, **texts)
+        rooms = tuple(request.query.all("rooms"))
+        typed = Typed(calendar, when, reminders=reminders, rooms=rooms, **texts)
         return await self._page(request, typed, typed)
 
     async def _default_reminders(self, request: WebRequest, when: When) -> tuple[Alarm, ...]:

@@ -16,6 +16,7 @@ from penncloud.services.cloud import Cloud
 from penncloud.services.identity.group_changes import NO_STAMP, AccessStamp
 from penncloud.services.identity.logins.sessions import Session
 from penncloud.services.identity.rows import USER_ROWS
+from penncloud.web.calendars._attendees import rooms_by_address
 from penncloud.web.calendars._listing import EventLists, version_of
 from penncloud.web.calendars._sidebar import Sidebar
 from penncloud.web.calendars._task_rows import tasks_for_grid
@@ -86,6 +87,7 @@ def mount(app: Application, context: WebContext) -> None:
             "version": version_of(calendars),
             "events": [*(each.for_grid for each in listing.events), *tasks],
         }
+        rooms = {} if request.login.is_guest else await rooms_by_address(context)
         previous, following = _neighbours(view, day)
         return await context.long_page(
             request,
@@ -98,6 +100,7 @@ def mount(app: Application, context: WebContext) -> None:
             following=following,
             sidebar=Sidebar(calendars, now.date()),
             listing=listing,
+            rooms=tuple(rooms.items()),
             writable=tuple(
                 (x.key, x.shown_title) for x in calendars if x.can_write and "VEVENT" in x.kinds
             ),

@@ -9,7 +9,7 @@ const sending = new Set(); // the drafts that are on their way to the server
 /** New events share one draft, so that it is found again at whatever time the user clicks. A prefilled form has its own. */
 function keyOf(url) {
   const { pathname, search, searchParams } = new URL(url, location.href);
-  const isBlank = pathname === "/calendar/new" && !["title", "description", "attendees"].some((name) => searchParams.has(name));
+  const isBlank = pathname === "/calendar/new" && !["title", "description", "attendees", "place", "rooms"].some((name) => searchParams.has(name));
   return isBlank ? pathname : pathname + search;
 }
 

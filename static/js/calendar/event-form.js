@@ -9,7 +9,7 @@ import { editLinks } from "./event-links.js";
 const WEEKDAYS = ["SU", "MO", "TU", "WE", "TH", "FR", "SA"];
 const PAUSE_MS = 300;
 const TIME_FIELDS = [
-  ...["opened", "scope", "start_date", "start_time", "end_date", "end_time", "all_day", "zone"],
+  ...["opened", "quick", "scope", "start_date", "start_time", "end_date", "end_time", "all_day", "zone"],
   ...["repeat", "interval", "days", "monthly", "ends", "until", "count"],
 ];
 
@@ -158,6 +158,7 @@ export function assist(form, showProblem) {
   }
   const rooms = form.querySelector("[data-free-rooms]");
   if (rooms) {
+    rooms.open ||= Boolean(rooms.querySelector(":checked")); // A restored draft can have some.
     showFreeRooms(form, rooms);
   }
   // A restored draft can have some.

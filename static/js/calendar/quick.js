@@ -26,13 +26,18 @@ export function quickContent({ start, end, allDay = false }) {
   return content;
 }
 
-/** Return the URL of the full form with the times and the calendar of the short one. @param {HTMLFormElement} form */
+/** Return the URL of the full form with the values of the short one, except its title. @param {HTMLFormElement} form */
 export function fullFormUrl(form) {
   const [start, end] = ["start", "end"].map((name) => `${field(form, `${name}_date`).value}T${field(form, `${name}_time`).value || "00:00"}`);
   const query = new URLSearchParams({ start, end, calendar: field(form, "calendar").value });
   if (field(form, "all_day").checked && field(form, "end_date").value) {
     query.set("all_day", "on");
     query.set("end", later(end, DAY_MINUTES));
+  }
+  for (const [name, value] of new FormData(form)) {
+    if (value && ["attendees", "place", "rooms"].includes(name)) {
+      query.append(name, String(value));
+    }
   }
   return `/calendar/new?${query}`;
 }

@@ -3,6 +3,7 @@
 import html
 import json
 import re
+from urllib.parse import quote
 
 from tests.web.calendars.pages_case import JSON, MONDAY, Form, PagesCase
 
@@ -31,6 +32,30 @@ class QuickEntryTests(PagesCase):
             await self.save(form, title="Tea", nonce="once", **times)
         self.assertEqual(await self.shown(), ["12-04T09:00 Tea"])
         self.assertEqual((await self.edit_form()).fields["reminder"], full.fields["reminder"])
+
+    async def test_the_short_form_invites_people_and_books_a_room(self):
+        room = await self.cloud.scheduling.rooms.put("admin", "library", "Library")
+        form = await self.form("/calendar")
+        self.assertLessEqual({"attendees", "place"}, form.fields.keys())
+        self.assertIn(f'name="rooms" value="{room.address}"', form.text)
+        times = {"start_date": "2023-12-04", "start_time": "09:00"}
+        times |= {"end_date": "2023-12-04", "end_time": "10:00"}
+        await self.save(
+            form, title="Tea", attendees="grace", place="Attic", rooms=room.address, **times
+        )
+        saved = (await self.edit_form()).fields
+        self.assertEqual((saved["place"], saved["rooms"]), (["Attic"], [room.address]))
+        self.assertIn("grace@penncloud", saved["attendees"][0])
+
+    async def test_the_full_form_takes_over_the_location_and_the_rooms(self):
+        room = await self.cloud.scheduling.rooms.put("admin", "library", "Library")
+        fields = (await self.form(f"/calendar/new?place=Attic&rooms={quote(room.address)}")).fields
+        self.assertEqual((fields["place"], fields["rooms"]), (["Attic"], [room.address]))
+
+    async def test_the_attendees_follow_the_title(self):
+        for path in ("/calendar", "/calendar/new"):
+            names = list((await self.form(path)).fields)
+            self.assertEqual(names[names.index("title") + 1], "attendees")
 
     async def test_a_refused_short_form_becomes_the_full_one(self):
         answer = await self.save(await self.form("/calendar"), title="Tea")
