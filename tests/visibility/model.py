@@ -19,9 +19,17 @@ class People:
     users: set[str] = Factory(set)
     groups: dict[str, set[str]] = Factory(dict)
     disabled: set[str] = Factory(set)
+    guest_groups: set[str] = Factory(set)  # those that the guest is a member of
+    without_address_book: set[str] = Factory(set)  # groups
 
     def members(self, *principals: str) -> set[str]:
+        """Return the actors behind some principals. Of a group, these are only the users."""
         return {actor for each in principals for actor in self.groups.get(each, {each})}
+
+    def with_guest(self, *principals: str) -> set[str]:
+        """Like `members`, for what the guest of a group gets, too."""
+        has_guest = not self.guest_groups.isdisjoint(principals)
+        return self.members(*principals) | ({GUEST} if has_guest else set())
 
 
 @define(eq=False)
@@ -90,13 +98,13 @@ class Node(Thing):
         has_left = grant.maker not in self.people.members(self.owner)
         if grant.principal == VISITOR:
             return set() if has_left or grant.maker in self.people.disabled else {VISITOR}
-        return self.people.members(grant.principal) - ({grant.maker} if has_left else set())
+        return self.people.with_guest(grant.principal) - ({grant.maker} if has_left else set())
 
     @property
     def readers(self) -> set[str]:
         if self.is_in_trash:
             return set()
-        return self.people.members(self.owner).union(*map(self.reached_by, self.all_grants))
+        return self.people.with_guest(self.owner).union(*map(self.reached_by, self.all_grants))
 
     def shows(self, actor):
         if actor not in self.readers:
@@ -108,7 +116,7 @@ class Node(Thing):
         return self.content if knows_former_name else {self.name, *self.content}
 
     def may_show(self, actor):
-        past = {marker for marker, had in self.past.items() if actor in self.people.members(*had)}
+        past = {x for x, had in self.past.items() if actor in self.people.with_guest(*had)}
         if actor in self.people.members(self.owner):
             return {self.name, *self.content, *self.comments, *past}
         if actor not in self.readers:
@@ -124,7 +132,7 @@ class Activity(Thing):
     principals: set[str]
 
     def may_show(self, actor):
-        return self.names if actor in self.people.members(*self.principals) else set()
+        return self.names if actor in self.people.with_guest(*self.principals) else set()
 
 
 @define(eq=False)
@@ -137,7 +145,7 @@ class Calendar(Thing):
         shared = {principal for principal, right in self.rights.items() if right in rights}
         if self.owner in self.people.disabled:
             shared = set()
-        return self.people.members(self.owner, *shared)
+        return self.people.with_guest(self.owner, *shared)
 
     @property
     def readers(self) -> set[str]:
@@ -209,7 +217,7 @@ class Channel(Thing):
 
     @property
     def members(self) -> set[str]:
-        return self.people.members(*self.principals)
+        return self.people.with_guest(*self.principals)
 
     @property
     def readers(self) -> set[str]:
@@ -242,7 +250,27 @@ class Contact(Thing):
         return set() if self.is_deleted else self.may_show(actor)
 
     def may_show(self, actor):
-        return {self.name} if actor == self.owner else set()
+        is_off = self.owner in self.people.without_address_book
+        return {self.name} if actor in self.people.members(self.owner) and not is_off else set()
+
+
+@define(eq=False)
+class MeetingNotes(Thing):
+    """The notes of a meeting in a user's calendar, to which the guest is invited by address."""
+
+    calendar: Calendar
+    text: str = ""
+    is_given: bool = False
+    id: str = ""
+    url: str = ""  # of the event
+
+    def shows(self, actor):
+        if actor == self.calendar.owner:
+            return {self.text}
+        if self.calendar.owner in self.people.disabled:
+            return set()
+        has_access = self.is_given if actor == GUEST else actor in self.calendar.holders("write")
+        return {self.text} if has_access else set()
 
 
 @define(eq=False)
@@ -331,6 +359,8 @@ class Mail:
             direct = members
         else:
             direct = {address}
+        if address in self.people.guest_groups:
+            direct = direct | {GUEST}
         forwarders = (direct & self.forwards.keys()) - self.people.disabled
         return direct | {self.forwards[each] for each in forwarders}
 

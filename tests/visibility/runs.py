@@ -6,7 +6,7 @@ from collections import Counter
 
 from tests.tiers import sample
 from tests.visibility.client import Mismatch
-from tests.visibility.features import FEATURES, THEMES
+from tests.visibility.features import FEATURES, features_of
 from tests.visibility.observers import find_faults
 from tests.visibility.world import Impossible, World
 
@@ -18,10 +18,13 @@ def name_of(action) -> str:
 def run(seed: int, steps: int) -> Counter[str]:
     """Return how often each action was taken. Raises Mismatch. More steps continue the same run."""
     world = World(seed)
-    features = THEMES[seed % len(THEMES)]
+    features = features_of(seed)
     for feature in FEATURES:
         if hasattr(feature, "prepare"):
             feature.prepare(world)
+    for feature in features:
+        if hasattr(feature, "start"):
+            feature.start(world)
     world.settle()
     world.log.clear()
     actions = [action for each in features for action in each.ACTIONS]

@@ -53,11 +53,18 @@ async def _of_group(table: Table, group: Group, action: Action) -> AsyncIterator
     name, leavers = group.name, action.leavers_of(group.name, group.members)
     if action.verb != "disable":
         for user in leavers:
-            text = tr("{user} leaves the group {group}.", user=account_name(user), group=name)
-            if group.has_folder or group.has_mailbox or group.has_calendar:
+            guest = await find_guest(table, user)
+            who = guest.address if guest else account_name(user)
+            text = tr("{user} leaves the group {group}.", user=who, group=name)
+            if (
+                group.has_folder
+                or group.has_mailbox
+                or group.has_calendar
+                or group.has_address_book
+            ):
                 text = tr(
                     "{user} leaves the group {group}, and loses access to what it stores.",
-                    user=account_name(user),
+                    user=who,
                     group=name,
                 )
             yield Consequence("loss", "membership", f"{name}/{account_name(user)}", text)

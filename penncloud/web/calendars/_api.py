@@ -388,6 +388,26 @@ async def delete_calendar_event(
     await _editor(call).delete(view, name, key=occurrence, scope=scope, etag=etag)
 
 
+class NotesGuests(msgspec.Struct):
+    """The outside attendees who can edit the notes of an event."""
+
+    addresses: list[str]
+
+
+@api.route("PUT", _EVENT + "/notes/guests", *_REFUSALS)
+async def share_event_notes(call: Call, calendar: str, name: str) -> NotesGuests:
+    """Let the present outside attendees of an event edit its notes. They become guests, and get a link."""
+    view = await call.cloud.calendars.open(call.user, calendar)
+    return NotesGuests(await call.cloud.feature(CalendarsFeature).notes_guests.give(view, name))
+
+
+@api.route("DELETE", _EVENT + "/notes/guests", *_REFUSALS)
+async def unshare_event_notes(call: Call, calendar: str, name: str) -> None:
+    """End the access of an event's outside attendees to its notes."""
+    view = await call.cloud.calendars.open(call.user, calendar)
+    await call.cloud.feature(CalendarsFeature).notes_guests.withdraw(view, name)
+
+
 @api.route("GET", _CALENDAR + "/export", *_REFUSALS)
 async def export_calendar(call: Call, calendar: str) -> FileResponse:
     """Download a calendar as an iCalendar file."""

@@ -137,6 +137,8 @@ class EventPages(Pages):
             )(action)
         errors = {**ERRORS, CannotCreateDocument: 409}
         app.route("/calendar/<key>/notes/<path:name>", methods=["POST"], errors=errors)(self.notes)
+        path = "/calendar/<key>/notes-guests/<path:name>"
+        app.route(path, methods=["POST"], errors=ERRORS)(self.notes_guests)
 
     async def show(self, request: WebRequest, key: str, name: str) -> bytes:
         opened, zone = await open_event(self._context, request, key, name), time_zone(request)
@@ -149,7 +151,8 @@ class EventPages(Pages):
         place = shown_location(event, meeting)
         description = without_meeting("", event.text("DESCRIPTION"), meeting)[1]
         can_edit = view.can_change(item) and item.content.kind == "VEVENT"
-        notes = self._cloud.feature(CalendarsFeature).notes
+        feature, may_add_notes = self._cloud.feature(CalendarsFeature), can_add_notes(view, item)
+        has_notes = may_add_notes and await feature.notes.find(item) is not None
         return self._context.page(
             request,
             "calendars/event.html",
@@ -165,7 +168,8 @@ class EventPages(Pages):
             description=description,
             meeting=meeting,
             attachments=attachments_of(event),
-            offers_notes=can_add_notes(view, item) and not await notes.find(item),
+            offers_notes=may_add_notes and not has_notes,
+            outside_attendees=feature.notes_guests.count(item) if has_notes else None,
             link=lasting_path(item.uid, opened.key),
             elsewhere=occurrence and _elsewhere(occurrence.start, zone),
             repetition=repetition_text(item.content.series, occurrence, zone),
@@ -297,6 +301,16 @@ class EventPages(Pages):
         view = await self._cloud.calendars.open(request.login.name, key)
         document = await self._cloud.feature(CalendarsFeature).notes.create(view, name)
         return see_other(request, document.path)
+
+    async def notes_guests(self, request: WebRequest, key: str, name: str) -> bytes:
+        """Give an event's notes to its outside attendees, or take them away."""
+        view = await self._cloud.calendars.open(request.login.name, key)
+        guests, url = self._cloud.feature(CalendarsFeature).notes_guests, event_url(view, name)
+        if request.form().text("withdraw", ""):
+            await guests.withdraw(view, name)
+            return done(request, tr("Notes no longer shared with outside attendees"), None, url=url)
+        await guests.give(view, name)
+        return done(request, tr("Notes shared with outside attendees"), None, url=url)
 
     async def delete(self, request: WebRequest, key: str, name: str) -> bytes:
         view = await self._cloud.calendars.open(request.login.name, key)

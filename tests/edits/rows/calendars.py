@@ -84,7 +84,7 @@ ROWS = [
     NoEdit(
         "creates",
         "/calendar/add /calendar/new /calendar/tasks /tasks /tasks/from-message /calendar/subscriptions"
-        " /calendar/<key>/notes/<path:name>",
+        " /calendar/<key>/notes/<path:name> /calendar/<key>/notes-guests/<path:name>",
     ),
     NoEdit("copies from a file or feed", "/calendar/import /calendar/subscriptions/refresh"),
     NoEdit(

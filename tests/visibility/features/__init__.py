@@ -3,7 +3,8 @@
 - `ACTIONS`: functions that change the cloud and the model alike. One that has nothing to act on raises
   `Impossible`, through `World.pick` or `require`, before it changes anything.
 - `observe(world, client)`, which yields a `View` for each of its surfaces.
-- Optionally `prepare(world)`, and `check_dialogs(world)`, which yields faults.
+- Optionally `prepare(world)` for every run, `start(world)` for those with the module, and
+  `check_dialogs(world)`, which yields faults.
 """
 
 from tests.visibility.features import (
@@ -14,6 +15,7 @@ from tests.visibility.features import (
     documents,
     files,
     forms,
+    groups,
     mail,
     people,
     tasks,
@@ -29,3 +31,14 @@ THEMES = (
     (people, calendars, tasks, booking),
     (people, chat, contacts, forms),
 )
+
+# From this seed on, the team begins with a guest and an address book.
+FIRST_SEED_WITH_GROUPS = 1000
+ALL_FEATURES = (*FEATURES, groups)
+
+
+def features_of(seed: int) -> tuple:
+    theme = THEMES[seed % len(THEMES)]
+    if seed < FIRST_SEED_WITH_GROUPS:
+        return theme
+    return tuple(dict.fromkeys((*theme, groups, tasks, contacts)))

@@ -98,10 +98,10 @@ def invite(world):
 
 
 def invite_group(world):
-    """A group to which the organizer belongs is replaced by its members."""
+    """A group without guests, to which the organizer belongs, is replaced by its members."""
     members = world.model.people.groups[TEAM]
     client = world.user(members)
-    require(members <= world.active_users)
+    require(members <= world.active_users and TEAM not in world.model.people.guest_groups)
     calendar = calendar_of(world, client.actor)
     event = _create(world, calendar, client, {TEAM}, is_private=False)
     event.copies = [calendar_of(world, each) for each in sorted(members - {client.actor})]

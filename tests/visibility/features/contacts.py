@@ -4,18 +4,27 @@ from tests.rights.rows.contacts import QUERY
 from tests.visibility.model import Contact
 from tests.visibility.observers import View, search
 
-_API = "/api/v1/contacts/books/default/contacts"
+
+def api_of(owner, client):
+    key = "default" if owner == client.actor else f"{owner}~default"
+    return f"/api/v1/contacts/books/{key}/contacts"
 
 
 def add_contact(world):
     client = world.user()
-    contact = world.model.add(Contact, client.actor, world.mark())
-    contact.id = client.do(f"POST {_API}", {"full_name": contact.name}).json["name"]
+    add_to(world, client.actor, client)
+
+
+def add_to(world, owner, client):
+    contact = world.model.add(Contact, owner, world.mark())
+    body = {"full_name": contact.name, "emails": [{"value": f"{contact.name}@outside.test"}]}
+    contact.id = client.do(f"POST {api_of(owner, client)}", body).json["name"]
 
 
 def delete_contact(world):
     contact = world.pick(each for each in world.model.all(Contact) if not each.is_deleted)
-    world.user({contact.owner}).do(f"DELETE {_API}/{contact.id}")
+    client = world.user({each for each in world.active_users if contact.shows(each)})
+    client.do(f"DELETE {api_of(contact.owner, client)}/{contact.id}")
     contact.is_deleted = True
 
 
@@ -32,8 +41,13 @@ def observe(world, client):
         yield from search(client, "contact", expected)
         owners = sorted({each.owner for each in contacts})
         books = [client.ask(f"REPORT /addressbooks/{x}/default {QUERY}").body for x in owners]
-        yield View("CardDAV", books, expected)
         keys = ["default", *(f"{each}~default" for each in owners)]
+        home = f"/addressbooks/{client.login.user}"
+        books += [client.ask(f"REPORT {home}/{key} {QUERY}").body for key in keys]
+        yield View("CardDAV", books, expected)
+        for name in sorted(each.name for each in contacts):
+            suggested = client.get(f"/mail/recipients?q={name}")
+            yield View("suggested recipients", suggested, expected & {name})
         exports = [client.get(f"/contacts/books/{key}/export") for key in keys]
         yield View("exports of contacts", exports, expected)
 

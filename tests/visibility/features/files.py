@@ -276,7 +276,7 @@ def _check_readers(world, client, node):
     people = world.model.people
     foreign = {name for name, members in people.groups.items() if client.actor not in members}
     known = [node.reached_by(each) for each in node.all_grants if each.principal not in foreign]
-    readers = people.members(node.owner).union(*known) - people.disabled
+    readers = people.with_guest(node.owner).union(*known) - people.disabled
     if listed != readers:
         yield f"API of the access to {node.name}: {sorted(listed)}, not {sorted(readers)}"
 

@@ -28,8 +28,10 @@ def observe(world, client):
     tasks = world.model.all(Task)
     if not tasks:
         return
-    # Guests get tasks only in the export of a calendar.
-    expected = world.model.shows(Task, client.actor) if client.has_account else set()
+    expected = world.model.shows(Task, client.actor)
+    if not client.has_account:  # Guests get other tasks only in the export of a calendar.
+        groups = world.model.people.guest_groups
+        expected &= {each.title for each in tasks if each.calendar.owner in groups}
     keys = sorted({key_of(each.calendar, client) for each in tasks})
     yield View("pages of tasks", [client.get(f"/tasks?list={key}") for key in keys], expected)
     yield from search(client, "task", expected)
