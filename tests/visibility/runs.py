@@ -15,10 +15,10 @@ def name_of(action) -> str:
     return f"{action.__module__.rpartition('.')[2]}.{action.__name__}"
 
 
-def run(seed: int, steps: int) -> Counter[str]:
+def run(seed: int, steps: int, features=()) -> Counter[str]:
     """Return how often each action was taken. Raises Mismatch. More steps continue the same run."""
     world = World(seed)
-    features = features_of(seed)
+    features = features or features_of(seed)
     for feature in FEATURES:
         if hasattr(feature, "prepare"):
             feature.prepare(world)
