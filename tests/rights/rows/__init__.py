@@ -8,6 +8,7 @@ from tests.rights.rows import (
     chat,
     console,
     contacts,
+    delegation,
     document_comments,
     document_history,
     documents,
@@ -27,6 +28,7 @@ from tests.rights.rows import (
 # Mail is first, so that its messages have the first UIDs.
 FEATURES = (
     mail,
+    delegation,
     files,
     chat,
     calendars,
