@@ -2,13 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import AsyncIterator, Callable, Collection, Iterable
 from datetime import UTC, tzinfo
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
 from penncloud.services.calendars.ical.components import Component
 from penncloud.services.calendars.ical.fields import answers_of
-from penncloud.services.calendars.view import BusyTimes, CalendarView, Item
+from penncloud.services.calendars.view import (
+    BOOKING_PREFIX,
+    INVITED,
+    SOURCE,
+    UNTOUCHED,
+    BusyTimes,
+    CalendarView,
+    Item,
+    ShownOccurrence,
+)
 
 # A parameter of the owner's ATTENDEE line: the invitation has come only through a group or a list.
 UNNAMED: Final = "X-PENNCLOUD-UNNAMED"
@@ -18,6 +27,11 @@ class Busy(NamedTuple):
     start_s: float
     end_s: float
     kind: str  # BUSY or BUSY-TENTATIVE
+
+
+class RoomBookings(Protocol):
+    async def room_bookings(self, owner: str) -> Callable[[Item], bool]:
+        """Return a test for the events of an owner with which visitors have booked only an instrument."""
 
 
 def busy_kind(event: Component, addresses: Collection[str] = ()) -> str:
@@ -42,31 +56,78 @@ def is_of_other_member(view: CalendarView[BusyTimes], item: Item) -> bool:
     return view.is_of_own_group and item.is_masked
 
 
+async def personal_busy_events(
+    views: Iterable[CalendarView[BusyTimes]],
+    start_s: float,
+    end_s: float,
+    zone: tzinfo,
+    addresses: Collection[str],
+    *,
+    bookings: RoomBookings,
+) -> AsyncIterator[tuple[CalendarView[BusyTimes], ShownOccurrence, str]]:
+    """Yield the occurrences that occupy the user of the views, with their free/busy types.
+
+    The views are those that show the user as busy. Raises TooManyRepetitions.
+    """
+    for view in views:
+        is_for_room = None
+        for each in await view.occurrences(start_s, end_s, zone):
+            if not (kind := _personal_kind(view, each, each.item.with_aliases(addresses))):
+                continue
+            if each.item.uid.startswith(BOOKING_PREFIX):
+                is_for_room = is_for_room or await bookings.room_bookings(view.owner)
+                if is_for_room(each.item):
+                    continue
+            yield view, each, kind
+
+
+def _personal_kind(
+    view: CalendarView[BusyTimes], shown: ShownOccurrence, addresses: Collection[str]
+) -> str:
+    event, notes = shown.occurrence.component, shown.item.notes
+    if is_of_other_member(view, shown.item):
+        return ""
+    # Otherwise anybody could fill a person's time by sending mail.
+    if notes.get(INVITED) == "mail" and (
+        UNTOUCHED in notes or "NEEDS-ACTION" in answers_of(event, addresses)
+    ):
+        return ""
+    # Feeds mark their holidays as free, and a subscriber cannot change that in the event.
+    is_feed = SOURCE in view.collection.properties and not view.has_birthdays
+    if is_feed and shown.occurrence.is_all_day and event.word("STATUS") != "CANCELLED":
+        return "BUSY"
+    return _kind_of(shown, addresses)
+
+
+def _kind_of(shown: ShownOccurrence, addresses: Collection[str]) -> str:
+    event = shown.occurrence.component
+    # An open invitation through a group would tell the organizer who is in the group.
+    if is_unnamed_and_open(event) or shown.end_s <= shown.start_s:
+        return ""
+    return busy_kind(event, addresses)
+
+
 async def busy_times(
     views: Iterable[CalendarView[BusyTimes]],
     start_s: float,
     end_s: float,
     zone: tzinfo = UTC,
     addresses: Collection[str] = (),
-    *,
-    without_uid: str = "",
-    is_for_person: bool = False,
 ) -> list[Busy]:
-    """Return the busy times within a range, in order and merged. Raises TooManyRepetitions.
+    """Return the times that the events of calendars occupy, see `merged_times`. Raises TooManyRepetitions."""
+    found = [
+        (each, _kind_of(each, each.item.with_aliases(addresses)))
+        for view in views
+        for each in await view.occurrences(start_s, end_s, zone)
+    ]
+    return merged_times(found, start_s, end_s)
 
-    is_for_person: the times are those of the user of the views, not those of the calendars.
-    """
-    found = []
-    for view in views:
-        for each in await view.occurrences(start_s, end_s, zone):
-            event = each.occurrence.component
-            if is_unnamed_and_open(event):
-                continue  # It would tell the organizer who is in the group.
-            if is_for_person and is_of_other_member(view, each.item):
-                continue
-            kind = busy_kind(event, each.item.with_aliases(addresses))
-            if kind and each.end_s > each.start_s and each.item.uid != without_uid:
-                found.append(Busy(max(each.start_s, start_s), min(each.end_s, end_s), kind))
+
+def merged_times(
+    events: Iterable[tuple[ShownOccurrence, str]], start_s: float, end_s: float
+) -> list[Busy]:
+    """Return the busy times of occurrences with their free/busy types within a range, in order and merged."""
+    found = [Busy(max(x.start_s, start_s), min(x.end_s, end_s), kind) for x, kind in events if kind]
     merged: list[Busy] = []
     for busy in sorted(found, key=lambda each: (each.kind, each.start_s)):
         if merged and merged[-1].kind == busy.kind and busy.start_s <= merged[-1].end_s:

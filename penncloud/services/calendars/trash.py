@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Collection as Keys
 from collections.abc import Sequence
+from contextlib import suppress
 from math import inf
 from typing import Final
 
@@ -35,6 +36,7 @@ from penncloud.services.calendars.deleted_occurrences import (
     with_occurrences,
 )
 from penncloud.services.calendars.ical.alarms import OWNER, REMIND, SERIES, SINGLE, index_key
+from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.times import DAY_S, parse_time
 from penncloud.services.calendars.kept_access import KeptAccess
 from penncloud.services.calendars.kept_shares import kept_shares
@@ -189,6 +191,24 @@ class CalendarBin(CollectionBin):
         if keys := keys_of(trashed):
             return has_all(successor, keys)
         return super().is_back(trashed, stored, successor)
+
+    async def dependents(self, trashed: Trashed) -> list[Trashed]:
+        """Return the deleted occurrences of a deleted series, which cannot be restored without it."""
+        if trashed.label.kind != "VEVENT" or keys_of(trashed):
+            return []
+        trash = self.collections.trash(trashed.owner)
+        with suppress(NotInTrash, BadObject):
+            event = CalendarObject((await trash.object(trashed)).data).main
+            if not (event.get("RRULE") or event.get("RDATE")):
+                return []  # This spares single events the search.
+        if await self.successors(trashed.owner, [trashed]):
+            return []
+        found = []
+        for place in await trash.places():
+            async for page in trash.pages(place):
+                found += [x for x in page if x.entry.uid == trashed.entry.uid and x != trashed]
+        # Another deleted version of the series can still take them back.
+        return found if all(map(keys_of, found)) else []
 
     def is_mirror(self, collection: Collection) -> bool:
         return SOURCE in collection.properties

@@ -120,6 +120,10 @@ class CollectionBin(ABC):
         """Return whether a collection only mirrors objects from elsewhere, as a subscription does."""
         return False
 
+    async def dependents(self, trashed: Trashed) -> list[Trashed]:
+        """Return the other trash entries that are deleted forever together with one."""
+        return []
+
     def is_back(self, trashed: Trashed, stored: StoredObject, successor: StoredObject) -> bool:
         """Return whether the existing object `successor` has all the content of a deleted one."""
         return _content_lines(stored.data) == _content_lines(successor.data)
@@ -171,7 +175,9 @@ class CollectionBin(ABC):
         if not place.can_remove:
             raise CannotRemove
         await self.collections.jobs.expect_change(self.collections.cleanup, trashed.owner)
-        await self.collections.trash(trashed.owner).remove([trashed])
+        # The entry itself goes last, so that an interrupted removal can be repeated.
+        for some in chunks([*await self.dependents(trashed), trashed], _COMPARED_AT_ONCE):
+            await self.collections.trash(trashed.owner).remove(some)
 
     async def restorable(self, collection: Collection, trashed: Trashed) -> StoredObject:
         """Return a deleted object under a name that is free. Raises NotInTrash and CannotRestore."""

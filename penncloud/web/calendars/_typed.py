@@ -29,6 +29,7 @@ from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.rules import WEEKDAYS
 from penncloud.services.calendars.ical.series import Occurrence
 from penncloud.services.calendars.ical.times import Time, zone_of
+from penncloud.services.calendars.view import BOOKING_PREFIX
 from penncloud.services.formats.times import read_clock
 from penncloud.services.identity.profiles import BadProfile, check_time_zone, find_zone
 from penncloud.web.calendars._dates import date_text
@@ -195,7 +196,14 @@ class Typed(msgspec.Struct, frozen=True):
         # The weekdays of the form are those of the rule, so its date has to be that of the rule, too.
         if content.series.rules and days_ahead(occurrence.start, reader):
             reader = UTC if str(zone_of(occurrence.start)) == "UTC" else reader
-        event, when = occurrence.component, When.of(occurrence.start, occurrence.end, reader)
+        start, end = occurrence.start, occurrence.end
+        # A booking can have the zone of its visitor, which the owner has never chosen.
+        if content.uid.startswith(BOOKING_PREFIX) and not content.series.rules:
+            start, end = (
+                x.astimezone(UTC) if isinstance(x, datetime) and x.tzinfo else x
+                for x in (start, end)
+            )
+        event, when = occurrence.component, When.of(start, end, reader)
         meeting = meeting_of(event)
         texts = place_of(event), event.text("DESCRIPTION").strip()
         place, description = without_meeting(*texts, meeting)

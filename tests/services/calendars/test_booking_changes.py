@@ -4,8 +4,9 @@ from datetime import UTC, date, datetime
 from unittest import mock
 
 from penncloud.services.base.trash import CannotRestore
-from penncloud.services.calendars.booking.bookings import Bookings, CannotBook
+from penncloud.services.calendars.booking.bookings import CannotBook
 from penncloud.services.calendars.booking.feature import BookingFeature
+from penncloud.services.calendars.booking.mails import VisitorMails
 from penncloud.services.calendars.booking.maintenance import KEPT_S
 from penncloud.services.calendars.booking.slots import SlotTaken
 from penncloud.services.calendars.ical.fields import EventFields
@@ -30,18 +31,19 @@ class BookingChangeTests(TrashCase):
         await super().setUp()
         self.booking = self.cloud.feature(BookingFeature)
         self.pages, self.bookings = self.booking.pages, self.booking.bookings
+        self.visits = self.booking.visits
 
     async def ask(self, page, address="kim@far.example", start_s=NINE):
         """Request a slot, and return the secret that is mailed, if any."""
         opened = await self.pages.open_link(page.owner, page.secret)
-        with mock.patch.object(Bookings, "_mail_link", mock.AsyncMock()) as mail_link:
+        with mock.patch.object(VisitorMails, "ask_to_confirm", mock.AsyncMock()) as mail_link:
             await self.bookings.request(
                 opened, start_s, name="Kim", address=address, time_zone="UTC", client="10.0.0.1"
             )
-        return mail_link.call_args.args[-1] if mail_link.called else ""
+        return mail_link.call_args.args[-1][-32:] if mail_link.called else ""
 
     async def book(self, secret, start_s):
-        await self.bookings.book(await self.bookings.open("ada", secret), start_s)
+        await self.bookings.book(await self.visits.open("ada", secret), start_s)
 
     async def hours_of(self, room):
         booked = await (await self.scheduling.rooms.calendar(room)).occurrences(*YEAR)
@@ -126,22 +128,22 @@ class BookingChangeTests(TrashCase):
         await self.scheduling.rooms.put("root", "aula")
         page = await self.pages.create("ada", "default", dict(SETTINGS, room="aula"))
         await self.book(secret := await self.ask(page), NINE)
-        visit = await self.bookings.open("ada", secret)
+        visit = await self.visits.open("ada", secret)
         self.assertEqual(visit.event[1].content.main.text("LOCATION"), "aula")
         await self.bookings.cancel(visit)
         await self.restore("Tea: Kim")
-        self.assertEqual((await self.bookings.open("ada", secret)).state, "canceled")
+        self.assertEqual((await self.visits.open("ada", secret)).state, "canceled")
         item = await self.copy("ada", visit.uid)
         self.assertEqual(item.content.main.text("LOCATION"), "")
         renamed = CalendarObject(item.data.replace(b"Tea: Kim", b"Coffee"))
         await (await self.calendars.open("ada")).put(item.name, renamed)
-        self.assertEqual((await self.bookings.open("ada", secret)).state, "confirmed")
+        self.assertEqual((await self.visits.open("ada", secret)).state, "confirmed")
 
     async def test_a_host_who_tries_the_own_page_has_a_confirmed_booking(self):
         page = await self.pages.create("ada", "default", SETTINGS)
         for name, start_s in (("ada", ELEVEN), ("ada+test", TEN), ("bob", NINE)):
             await self.book(secret := await self.ask(page, self.address(name)), start_s)
-            self.assertEqual((await self.bookings.open("ada", secret)).state, "confirmed")
+            self.assertEqual((await self.visits.open("ada", secret)).state, "confirmed")
 
     async def test_a_booking_moves_only_to_times_at_which_its_own_room_is_free(self):
         for name in ("old", "new"):
@@ -159,32 +161,32 @@ class BookingChangeTests(TrashCase):
         page = await self.pages.create("ada", "default", SETTINGS)
         await self.book(secret := await self.ask(page), NINE)
         await self.sent()
-        item = await self.copy("ada", (await self.bookings.open("ada", secret)).uid)
+        item = await self.copy("ada", (await self.visits.open("ada", secret)).uid)
         await (await self.calendars.open("ada", "lab~default")).put(item.name, item.content)
         await self.delete("ada", item.uid)
-        visit = await self.bookings.open("ada", secret)
+        visit = await self.visits.open("ada", secret)
         self.assertEqual((visit.state, visit.page, await self.sent()), ("confirmed", None, []))
         await self.bookings.cancel(visit)
         self.assertEqual([x.calendar.word("METHOD") for x in await self.sent_events()], ["CANCEL"])
         self.assertIn("Kim has canceled", " ".join(await self.news("ada")))
-        self.assertEqual((await self.bookings.open("ada", secret)).state, "canceled")
+        self.assertEqual((await self.visits.open("ada", secret)).state, "canceled")
 
     async def test_the_link_outlasts_the_first_date_of_a_booking_that_is_postponed_in_a_group(self):
         page = await self.pages.create("ada", "default", SETTINGS)
         await self.book(secret := await self.ask(page), NINE)
-        item = await self.copy("ada", (await self.bookings.open("ada", secret)).uid)
+        item = await self.copy("ada", (await self.visits.open("ada", secret)).uid)
         group = await self.calendars.open("ada", "lab~default")
         await group.put(item.name, item.content)
         await self.delete("ada", item.uid)
         await group.put(item.name, CalendarObject(item.data.replace(b"20270308T", b"20270408T")))
         await self.wait(TEN + KEPT_S + 60 - self.environment.now())
-        self.assertEqual((await self.bookings.open("ada", secret)).state, "confirmed")
+        self.assertEqual((await self.visits.open("ada", secret)).state, "confirmed")
 
     async def test_declining_cancels_a_booking_that_has_moved_to_a_group(self):
         await self.cloud.accounts.create_without_password("dan")
         page = await self.pages.create("ada", "default", SETTINGS)
         await self.book(secret := await self.ask(page, self.address("dan")), NINE)
-        item = await self.copy("ada", (await self.bookings.open("ada", secret)).uid)
+        item = await self.copy("ada", (await self.visits.open("ada", secret)).uid)
         await (await self.calendars.open("ada", "lab~default")).put(item.name, item.content)
         await self.delete("ada", item.uid)
         await self.delete("dan", item.uid)

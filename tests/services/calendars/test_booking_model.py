@@ -6,7 +6,7 @@ list of events.
 
 import random
 import re
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime, timedelta
 from zoneinfo import ZoneInfo
 
 from attrs import define
@@ -17,6 +17,8 @@ from penncloud.platform.config import Cluster
 from penncloud.services.calendars.booking.feature import BookingFeature
 from penncloud.services.calendars.booking.slots import CLAIM_S, SlotTaken
 from penncloud.services.calendars.ical.objects import CalendarObject
+from penncloud.services.calendars.ical.series_changes import set_times
+from penncloud.services.calendars.scheduling.versions import draft_of
 from penncloud.services.cloud import Cloud
 from penncloud.store.table import Unavailable
 from tests.harness.jobs import run_due_jobs
@@ -28,6 +30,8 @@ from tests.tiers import second_tier
 QUARTER_S = 900
 DAY_S = 86_400
 HORIZON_DAYS = 3
+INSTRUMENTS = ("microscope", "centrifuge")
+HOURS = ("0-4, 23-24", "01-02:30", "02:15-05, 22-24", "22:30-03:15")
 # Each zone changes its clocks within two days of the date. Lord Howe moves them by half an hour.
 CHANGES = (
     ("Europe/Berlin", "2024-03-30"),
@@ -78,40 +82,57 @@ class Event:
     page: object = None
 
 
+def needs_of(page):
+    """Return the people and things that a booking occupies."""
+    if page.settings.room in INSTRUMENTS:
+        return {page.settings.room}
+    return {page.owner, page.settings.room} - {""}
+
+
+def gap_between(page, event):
+    pages = [page, event.page] if event.page else [page]
+    return 60 * max(each.settings.buffer_minutes for each in pages)
+
+
 def model_slots(page, events, now, without=None):
+    """Return the free starts. A booking that is moved, `without`, keeps its length."""
     settings, zone = page.settings, ZoneInfo(page.settings.time_zone)
     length, buffer = settings.duration_minutes * 60, settings.buffer_minutes * 60
+    step = length + buffer
+    length = without.end - without.start if without else length
     others = [each for each in events if each is not without]
-    blocking = [
-        x
-        for x in others
-        if x.owner == page.owner or (settings.room and x.page and x.page.settings.room)
-    ]
+    blocking = [x for x in others if needs_of(page) & (needs_of(x.page) if x.page else {x.owner})]
     today = datetime.fromtimestamp(now, zone).date().toordinal()
     first = int(now) // QUARTER_S * QUARTER_S - 2 * DAY_S
     clock = []
     for tick in range(first, first + (HORIZON_DAYS + 5) * DAY_S, QUARTER_S):
         local = datetime.fromtimestamp(tick, zone)
         clock.append((tick, local.toordinal() * 1440 + local.hour * 60 + local.minute))
-    free = []
-    for day in range(today, today + HORIZON_DAYS + 1):
-        own = [x for x in others if x.page is page]
-        count = sum(datetime.fromtimestamp(x.start, zone).toordinal() == day for x in own)
-        if settings.daily_limit and count >= settings.daily_limit:
-            continue
-        for period in re.findall(r"(..):(..)-(..):(..)", settings.hours[(day - 1) % 7]):
+    booked_days = [
+        datetime.fromtimestamp(x.start, zone).toordinal() for x in others if x.page is page
+    ]
+    special = {date.fromisoformat(each[:10]).toordinal(): each[10:] for each in settings.dates}
+    free = set()
+    for day in range(today - 1, today + HORIZON_DAYS + 1):
+        hours = special.get(day, settings.hours[(day - 1) % 7])
+        for period in re.findall(r"(..):(..)-(..):(..)", hours):
+            opens, closes = (day * 1440 + int(h) * 60 + int(m) for h, m in (period[:2], period[2:]))
             start, closing = (
-                next(tick for tick, shown in clock if shown >= day * 1440 + int(h) * 60 + int(m))
-                for h, m in (period[:2], period[2:])
+                next(tick for tick, shown in clock if shown >= each)
+                for each in (opens, closes if closes > opens else closes + 1440)
             )
             while start + length <= closing:
+                own_day = datetime.fromtimestamp(start, zone).toordinal()
+                is_full = 0 < settings.daily_limit <= booked_days.count(own_day)
                 is_clear = all(
-                    x.end + buffer <= start or start + length + buffer <= x.start for x in blocking
+                    max(start - x.end, x.start - start - length) >= gap_between(page, x)
+                    for x in blocking
                 )
-                if is_clear and start >= now + settings.notice_hours * 3600:
-                    free.append(start)
-                start += length + buffer
-    return free
+                is_offered = start >= now + settings.notice_hours * 3600
+                if is_clear and is_offered and not is_full and own_day <= today + HORIZON_DAYS:
+                    free.add(start)
+                start += step
+    return sorted(free)
 
 
 class Run:
@@ -127,11 +148,19 @@ class Run:
         for name in ("ada", "bob"):
             self.do(self.cloud.accounts.create_without_password(name))
         self.do(self.cloud.scheduling.rooms.put("admin", "laser"))
+        for name in INSTRUMENTS:
+            self.do(self.cloud.scheduling.rooms.put("admin", name, kind="instrument"))
+        self.do(self.cloud.groups.create("lab", members=["ada", "bob"]))
+        self.do(self.cloud.groups.update("lab", has_calendar=True, managers=["ada"]))
+        self.today = date.fromisoformat(day)
         second = self.do(self.cloud.calendars.create("ada", "Second")).key
         self.pages = [
             self.new_page("ada", "default", ""),
             self.new_page("ada", second, "laser"),
             self.new_page("bob", "default", "laser"),
+            self.new_page("ada", "lab~default", "microscope"),
+            self.new_page("ada", "lab~default", "centrifuge"),
+            self.new_page("bob", "default", "microscope"),
         ]
 
     def new_page(self, owner, calendar, room):
@@ -139,9 +168,10 @@ class Run:
         settings = {
             "title": "Hours",
             "time_zone": self.zone,
-            "hours": tuple(choice(("0-4, 23-24", "01-02:30", "02:15-05, 22-24")) for _ in range(7)),
+            "hours": tuple(choice(HOURS) for _ in range(7)),
+            "dates": (f"{self.today + timedelta(choice((1, 2)))} {choice(('', '10-13'))}",),
             "duration_minutes": choice((30, 45, 60)),
-            "buffer_minutes": choice((0, 15)),
+            "buffer_minutes": choice((0, 15, 45)),
             "notice_hours": choice((0, 5)),
             "horizon_days": HORIZON_DAYS,
             "daily_limit": choice((0, 2)),
@@ -195,7 +225,7 @@ class Run:
         """Add the successful attempts to the model, in an order in which each found its slot free."""
         won = []
         for (page, secret, start), result in zip(tries, results, strict=True):
-            visit = self.do(self.booking.bookings.open(page.owner, secret))
+            visit = self.do(self.booking.visits.open(page.owner, secret))
             is_booked = (visit.state, visit.start_s) == ("confirmed", start)
             if result != "crashed":
                 self.case.assertEqual(is_booked, result == "booked")
@@ -208,10 +238,10 @@ class Run:
             self.case.assertTrue(possible, f"a taken slot was booked: {won}")
             won.remove(possible[0])
             page, secret, start = possible[0]
+            old = self.booked.get(secret)
+            length = old.end - old.start if old else page.settings.duration_minutes * 60
             self.forget(secret)
-            self.booked[secret] = Event(
-                page.owner, start, start + page.settings.duration_minutes * 60, page
-            )
+            self.booked[secret] = Event(page.owner, start, start + length, page)
             self.events.append(self.booked[secret])
         if has_crash:
             self.world.clock.advance(180)
@@ -227,7 +257,7 @@ class Run:
 
     def add_event(self):
         """Store an event on another frontend, as a CalDAV PUT does."""
-        page = self.random.choice(self.pages)
+        page = self.random.choice([each for each in self.pages if each.owner != "lab"])
         start = self.random.choice(self.free(page) or [int(self.now())]) + self.random.choice(
             (-600, 600)
         )
@@ -242,14 +272,30 @@ class Run:
     def remove_booking(self):
         if secrets := [key for key, each in self.booked.items() if self.is_ahead(each)]:
             secret = self.random.choice(secrets)
-            visit = self.do(self.booking.bookings.open(self.booked[secret].owner, secret))
+            visit = self.do(self.booking.visits.open(self.booked[secret].owner, secret))
             view, item = visit.event
             by_visitor = self.random.random() < 0.5
             self.do(self.booking.bookings.cancel(visit) if by_visitor else view.delete(item.name))
             self.forget(secret)
 
+    def extend_booking(self):
+        """Make a booking without a room longer, as its owner can."""
+        secrets = [
+            k for k, x in self.booked.items() if self.is_ahead(x) and not x.page.settings.room
+        ]
+        if secrets:
+            event = self.booked[secret := self.random.choice(secrets)]
+            event.end += QUARTER_S
+            view, item = self.do(self.booking.visits.open(event.owner, secret)).event
+            draft = draft_of(item.content)
+            set_times(
+                draft.main, *(datetime.fromtimestamp(x, UTC) for x in (event.start, event.end))
+            )
+            self.do(view.put(item.name, CalendarObject.build(draft.calendar)))
+
     def step(self):
-        self.random.choice((self.race, self.race, self.race, self.add_event, self.remove_booking))()
+        others = self.add_event, self.remove_booking, self.extend_booking
+        self.random.choice((self.race,) * 4 + others)()
         for page in self.pages:
             found = self.do(self.booking.slots.free(page, 0, self.now() + 9 * DAY_S))
             self.case.assertEqual(found, self.free(page))
@@ -264,9 +310,9 @@ async def secret_mailed_to(cloud, address):
 
 
 async def book(frontend, page, secret, start):
-    bookings = frontend.booking.bookings
+    bookings, visits = frontend.booking.bookings, frontend.booking.visits
     try:
-        await bookings.book(await bookings.open(page.owner, secret), start)
+        await bookings.book(await visits.open(page.owner, secret), start)
     except SlotTaken:
         return "refused"
     except Unavailable:
@@ -289,7 +335,7 @@ class ModelTests(SynchronousTestCase):
         self.assertEqual(outcomes, {"booked", "refused", "crashed"})
 
     def test_slots_match_the_model(self):
-        self.check([1], 10)
+        self.check([1], 12)
 
     @second_tier
     def test_slots_match_the_model_for_all_changes_of_the_clocks(self):

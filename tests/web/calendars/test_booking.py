@@ -5,6 +5,7 @@ import email.policy
 import html
 import re
 from datetime import datetime
+from zoneinfo import ZoneInfo
 
 from twisted.trial.unittest import SynchronousTestCase
 
@@ -141,10 +142,10 @@ class VisitorTests(BookingCase):
 
     async def test_a_visitor_books_moves_and_cancels(self):
         link = await self.booked()
-        self.assertRegex(await self.invitation(), r"(?s)METHOD:REQUEST.*Tokyo:20231115T170000")
+        self.assertRegex(await self.invitation(), r"(?s)METHOD:REQUEST.*Berlin:20231115T090000")
         self.assertEqual(await self.slots(), ["10:00"])
         await self.visitor.post(link, {"start": str(TEN)})
-        self.assertRegex(moved := await self.invitation(), "Tokyo:20231115T180000")
+        self.assertRegex(moved := await self.invitation(), "Berlin:20231115T100000")
         self.assertIn("SEQUENCE:1", moved)
         self.assertNotIn(link[-32:], moved.replace("\r\n ", ""))
         self.assertEqual(await self.slots(), ["09:00"])
@@ -260,6 +261,53 @@ class VisitorTests(BookingCase):
         self.assertEqual(statuses, [200, 200, 429])
         self.assertEqual(len(await self.mails()), 2)
 
+    async def test_confirmed_bookings_do_not_count_against_the_limit_for_strangers(self):
+        await self.new_page(duration_minutes=10)
+        for start in range(NINE, TEN + 3000, 600):
+            link = await self.link(start)
+            self.assertEqual((await self.visitor.post(link, {"start": str(start)})).status, 303)
+            self.assertIn("METHOD:REQUEST", await self.invitation())
+
+    async def test_a_logged_in_user_books_at_once_and_nobody_else_can_use_the_link(self):
+        grace = await self.browser_of("grace")
+        await grace.get(f"{self.path}?start={NINE}")
+        links = {
+            (await grace.post(self.path, {"start": str(NINE)})).header("location") for _ in "12"
+        }
+        [link] = links
+        self.assertIn("Your booking is confirmed.", (await grace.get(link)).text)
+        self.assertEqual(await self.mails(), [])
+        [copy] = [each async for each in (await self.cloud.calendars.open("grace")).items()]
+        self.assertIn(link, copy.content.main.text("DESCRIPTION"))
+        self.assertIn("/login?next=", (await self.visitor.get(link)).header("location"))
+        self.assertEqual((await self.browser.get(link)).status, 404)
+        await grace.post(link, {"start": str(TEN)})
+        self.assertEqual(await self.slots(), ["09:00"])
+
+    async def test_the_answer_is_required_and_reaches_the_owner(self):
+        await self.new_page(question="Which class?")
+        self.assertIn("Answer the question", (await self.ask()).text)
+        fields = {"start": str(NINE), "name": "Kim", "address": "kim@example.org", "answer": "7b"}
+        await self.visitor.post(self.path, fields)
+        text = (await self.mails())[0].get_body(["plain"]).get_content()
+        self.assertNotIn("7b\n", text)
+        await self.visitor.post(re.search(r"/book/\S+", text)[0], {"start": str(NINE)})
+        [item] = [each async for each in (await self.cloud.calendars.open("ada")).items()]
+        self.assertEqual(item.content.main.text("DESCRIPTION"), "Which class?\n7b")
+
+    async def test_the_owner_edits_a_booking_of_a_former_release_in_the_own_zone(self):
+        await self.booked()
+        await self.cloud.people.update("ada", time_zone="America/New_York")
+        view = await self.cloud.calendars.open("ada")
+        [item] = [each async for each in view.items()]
+        start, end = (datetime.fromtimestamp(x, ZoneInfo("Asia/Tokyo")) for x in (NINE, TEN))
+        editor = self.cloud.feature(CalendarsFeature).editor
+        item = await editor.update(view, item.name, EventFields(start=start, end=end))
+        self.assertIn(b"Asia/Tokyo", item.data)
+        form = (await self.browser.get(f"/calendar/default/edit/{item.name}")).text
+        self.assertRegex(form, 'name="start_time"[^>]* value="03:00"')
+        self.assertNotIn('name="zone" value="Asia/Tokyo"', form)
+
     async def test_bad_input_is_named_and_kept(self):
         for address, reason in (("kim", "needs a domain"), ("a@b.org, c@d.org", "only one")):
             page = await self.ask(address=address)
@@ -317,9 +365,9 @@ class OwnerTests(BookingCase):
         self.assertEqual(await self.feature.consequences(Action.removal("lab", ["grace"])), [])
         for action in (Action.removal("lab", ["ada"]), Action("delete", "ada")):
             ended = [(x.kind, x.subject) for x in await self.feature.consequences(action)]
-            self.assertEqual(ended, [("link", self.path), ("booking", "lab")])
+            self.assertEqual(ended, [("link", self.path)])
         await self.cloud.groups.remove("lab", "ada")
-        self.assertEqual([await self.status(), await self.status(link)], [404, 404])
+        self.assertEqual([await self.status(), await self.status(link)], [404, 200])
 
     async def test_previews_count_the_bookings_that_stay_without_their_links(self):
         async def is_listed(action):
@@ -330,7 +378,7 @@ class OwnerTests(BookingCase):
         disabling = Action("disable", "ada")
         actions = disabling, Action("delete", "ada", new_owner="grace"), Action("delete", "ada")
         self.assertEqual([await is_listed(each) for each in actions], [True, True, False])
-        await self.feature.bookings.cancel(await self.feature.bookings.open("ada", secret))
+        await self.feature.bookings.cancel(await self.feature.visits.open("ada", secret))
         self.assertFalse(await is_listed(disabling))
 
     async def test_links_end_with_the_switch_and_the_account(self):
@@ -342,7 +390,7 @@ class OwnerTests(BookingCase):
             await self.cloud.settings.switch_parts("admin", wanted, configured, NO_BASE)
             self.assertEqual([await self.status(), await self.status(link)], [status] * 2)
         await self.cloud.accounts.set_enabled("ada", False)
-        self.assertEqual([await self.status(), await self.status(link)], [404, 404])
+        self.assertEqual([await self.status(), await self.status(link)], [404, 200])
 
     async def test_a_password_protects_the_page_and_its_form(self):
         await self.new_page()

@@ -1,6 +1,7 @@
 """Lets visitors request a slot, confirm it, reschedule and cancel.
 
-A request holds no slot. Its mail has a secret link, at which the visitor confirms and later changes it.
+A request holds no slot. Its mail has a secret link, at which the visitor confirms and later changes it. A
+logged-in user needs no request.
 
 A booking is an event with the visitor as an attendee, so scheduling sends all invitations, also when the
 owner moves or deletes the event. One mutation writes the event, the `Booking` and the news for the host. It
@@ -10,9 +11,7 @@ owner, the second sees the first, and a crash leaves all or nothing.
 
 from __future__ import annotations
 
-import hashlib
-import re
-from collections.abc import AsyncIterator, Awaitable, Callable, Container, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from datetime import UTC, datetime
 from functools import partial
@@ -20,26 +19,23 @@ from typing import Final, Literal
 from zoneinfo import ZoneInfo
 
 from attrs import evolve, frozen
-from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import Listed, reader_locale, tr, translate
+from penncloud.platform.i18n import reader_locale, tr, translate, trn
 from penncloud.platform.i18n.locales import language_tag
-from penncloud.services.base.fields import clean_line
-from penncloud.services.base.mail_causes import MailCause
-from penncloud.services.base.records import Identity, Row, name_of
+from penncloud.services.base.fields import clean_line, clean_text
+from penncloud.services.base.records import UNKNOWN, Identity, Row, name_of
 from penncloud.services.base.rights import Edit, Level, Manage
 from penncloud.services.base.throttle import Limit
-from penncloud.services.calendars.booking.maintenance import KEPT_S, BookingMaintenance, find_event
+from penncloud.services.calendars.booking.mails import USE_ANOTHER_ADDRESS, VisitorMails
+from penncloud.services.calendars.booking.maintenance import KEPT_S, BookingMaintenance
 from penncloud.services.calendars.booking.pages import (
-    BookingPages,
     NoSuchBookingPage,
     OpenPage,
 )
 from penncloud.services.calendars.booking.rows import (
     BOOKINGS,
     LAST_BOOKING,
-    LINK_PATH,
     MAINTENANCE,
     NEWS,
     OWNER_ROWS,
@@ -50,10 +46,10 @@ from penncloud.services.calendars.booking.rows import (
     BookingPage,
     BookingRequest,
 )
-from penncloud.services.calendars.booking.slots import Slots, uid_prefix
+from penncloud.services.calendars.booking.slots import Slots, SlotTaken
+from penncloud.services.calendars.booking.visits import Visit, Visits, digest, for_user, unconfirmed
 from penncloud.services.calendars.cells import CALENDAR_ROWS
 from penncloud.services.calendars.feature import CalendarsFeature
-from penncloud.services.calendars.ical.components import Property
 from penncloud.services.calendars.ical.fields import Attendee, EventFields, Visitor
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.series_changes import set_times
@@ -62,45 +58,32 @@ from penncloud.services.calendars.preferences import default_alarms
 from penncloud.services.calendars.revival import SlotGuard
 from penncloud.services.calendars.scheduling import texts
 from penncloud.services.calendars.scheduling.participants import (
-    address_of,
     answer_of,
     attendees,
-    is_uninvited,
-    label_of,
 )
-from penncloud.services.calendars.scheduling.versions import draft_of, is_cancelled
+from penncloud.services.calendars.scheduling.versions import draft_of, organizer_of
 from penncloud.services.calendars.view import (
-    LINK,
     CalendarView,
     Change,
-    Item,
     NoSuchObject,
     ObjectChanged,
     Scheduler,
+    ShownOccurrence,
 )
 from penncloud.services.common import Common
-from penncloud.services.cooperation import NoticeSender, ReplyListener
+from penncloud.services.cooperation import ReplyListener
 from penncloud.services.formats.addresses import comparable, parse_address, parse_address_list
-from penncloud.services.identity.accounts import is_valid_name
-from penncloud.services.identity.renamed_users import shown_name
+from penncloud.services.identity.accounts import find_identity
+from penncloud.services.identity.stranger_mail import mailbox_of
 from penncloud.store.table import Unavailable
 
 CONFIRM_WITHIN_S: Final = 3600
 MAX_NAME_CHARS: Final = 100
+MAX_ANSWER_CHARS: Final = 1000
 # Each change sends a mail in the host's name, and notifies the host.
 MAX_MOVES_PER_DAY: Final = 10
 MOVES: Final = Limit("booking-moves", MAX_MOVES_PER_DAY, DAY_S)
-_USE_ANOTHER_ADDRESS: Final = tr(
-    "Nothing was booked, because invitations cannot be sent to this address. "
-    "Book again with another email address."
-)
-_IF_UNASKED: Final = tr("If you did not ask for this booking, you can ignore this email.")
-_DIGEST: Final = re.compile("[0-9a-f]{32}")
-
-
-class NoSuchBooking(PennCloudError):
-    def __init__(self) -> None:
-        super().__init__(tr("This link has expired, or it is incomplete."))
+_PURPOSE: Final = "booking"
 
 
 class CannotBook(PennCloudError):
@@ -109,29 +92,6 @@ class CannotBook(PennCloudError):
 
 class _AlreadyConfirmed(PennCloudError):
     """Another request has confirmed the booking."""
-
-
-@frozen(kw_only=True)
-class Visit:
-    """A booking as its visitor sees it.
-
-    page: where the visitor can choose another time, or None.
-    event: that of a confirmed booking, with its calendar as the host sees it.
-    """
-
-    id: str
-    owner: str
-    state: Literal["unconfirmed", "confirmed", "over", "canceled"]
-    title: str
-    uid: str
-    host: Identity
-    time_zone: str
-    start_s: int = 0
-    end_s: int = 0
-    name: str = ""
-    address: str = ""
-    page: OpenPage | None = None
-    event: tuple[CalendarView[Manage], Item] | None = None
 
 
 @frozen
@@ -152,7 +112,7 @@ class _GuardedScheduler(Scheduler):
         await self._scheduler.forget(view)
 
 
-@frozen
+@frozen(kw_only=True)
 class Bookings(ReplyListener, SlotGuard):
     """Requests, confirms, moves and cancels visitors' bookings.
 
@@ -161,7 +121,8 @@ class Bookings(ReplyListener, SlotGuard):
 
     _common: Common
     _feature: CalendarsFeature
-    _pages: BookingPages
+    _visits: Visits
+    _mails: VisitorMails
     _slots: Slots
     _maintenance: BookingMaintenance
 
@@ -174,6 +135,7 @@ class Bookings(ReplyListener, SlotGuard):
         address: str,
         time_zone: str,
         client: str,
+        answer: str = "",
     ) -> str:
         """Mail the link that confirms a slot, and return the address that it goes to.
 
@@ -185,12 +147,13 @@ class Bookings(ReplyListener, SlotGuard):
             raise CannotBook(
                 tr("Enter a name of at most {limit} characters.", limit=MAX_NAME_CHARS)
             )
+        answer = _checked_answer(page, answer)
         await self._slots.check(page, start_s)
-        await common.stranger_mail.admit("booking", page.id, address, client)
+        await common.stranger_mail.admit(_PURPOSE, page.id, address, client)
         # One mail to a group would become many. The page does not tell which addresses exist.
         if not await self._is_personal(opened, address):
             if await self._is_personal(opened, address, if_unknown=True):
-                await self._mail_refusal(page, address)
+                await self._mails.refuse(page, address)
             return address
         secret = common.environment.entropy(16).hex()
         request = BookingRequest(
@@ -200,70 +163,68 @@ class Bookings(ReplyListener, SlotGuard):
             address=address,
             time_zone=time_zone,
             expires_s=int(common.environment.now()) + CONFIRM_WITHIN_S,
+            answer=answer,
+            client=client,
         )
-        row, column = OWNER_ROWS.open(common.table, page.owner), REQUESTS[_digest(secret)]
-        await common.jobs.mutate(row, [column.put(request)], MAINTENANCE, page.owner)
-        await self._mail_link(page, request, secret)
+        visit = unconfirmed(opened, digest(secret), request)
+        row = OWNER_ROWS.open(common.table, page.owner)
+        await common.jobs.mutate(row, [REQUESTS[visit.id].put(request)], MAINTENANCE, page.owner)
+        await self._mails.ask_to_confirm(visit, self._visits.url_of(page.owner, secret))
         return address
 
-    async def open(self, owner: str, secret: str) -> Visit:
-        """Return the booking with a secret. Raises NoSuchBooking and NoSuchBookingPage."""
-        if not is_valid_name(owner):
-            raise NoSuchBooking
-        owner, booking_id = self._common.renamed.key(owner), _digest(secret)
-        # The request is read first, because it is deleted after the booking is written.
-        request = await OWNER_ROWS.open(self._common.table, owner).get(REQUESTS[booking_id])
-        if booking := await self._row(owner).get(BOOKINGS[booking_id]):
-            if booking.is_link_ended:
-                raise NoSuchBooking
-            return await self._confirmed(owner, booking_id, booking)
-        if request is None or request.expires_s <= self._common.environment.now():
-            raise NoSuchBooking
-        opened = await self._pages.open_link(owner, request.secret)
-        page = opened.page
-        return Visit(
-            id=booking_id,
-            owner=owner,
-            state="unconfirmed",
-            title=page.settings.title,
-            uid=uid_prefix(page) + booking_id,
-            host=page.host,
-            time_zone=request.time_zone,
-            start_s=request.start_s,
-            end_s=_end_of(page, request.start_s),
-            name=request.name,
-            address=request.address,
-            page=opened,
+    async def book_as(
+        self, user: str, opened: OpenPage, start_s: int, *, time_zone: str, answer: str = ""
+    ) -> str:
+        """Book a slot for a logged-in user, and return the last part of its link.
+
+        Raises CannotBook and SlotTaken.
+        """
+        common, page = self._common, opened.page
+        address = self._feature.scheduling.addresses.main(user)
+        request = BookingRequest(
+            secret=page.secret,
+            start_s=start_s,
+            name=(await common.people.get(user)).label,
+            address=address,
+            time_zone=time_zone,
+            expires_s=0,
+            answer=_checked_answer(page, answer),
         )
+        visit = unconfirmed(opened, common.environment.entropy(16).hex(), request)
+        try:
+            await self._write(visit, opened, start_s, await find_identity(common.table, user))
+        except SlotTaken:
+            # The form may have been sent twice.
+            for each in await self._coming_of(page, address):
+                found = await self._visits.find(page.owner, each.item.uid)
+                if found and each.start_s == start_s and name_of(found[1].user) == user:
+                    return for_user(found[0])
+            raise
+        return for_user(visit.id)
 
     async def book(self, visit: Visit, start_s: int) -> None:
         """Confirm a booking for a slot, or move it there. Raises CannotBook, SlotTaken, TooManyAttempts."""
+        common, opened = self._common, visit.page
         if visit.state == "confirmed" and start_s == visit.start_s:
             return
-        if visit.page is None:
+        if opened is None:
             raise _unchangeable()
-        if visit.event is None and not await self._is_personal(visit.page, visit.address):
-            raise CannotBook(_USE_ANOTHER_ADDRESS)
-        page = visit.page.page
-        attempt = self._common.environment.entropy(8).hex()
-        guard = partial(self._take_slot, visit, page, start_s, attempt)
-        if visit.event:
-            await self._common.throttle.take(MOVES, visit.id)
+        if visit.request is None:
+            await common.throttle.check(MOVES, visit.id)
+            await self._write(visit, opened, start_s, UNKNOWN)
+            with suppress(Unavailable):
+                await common.throttle.add(MOVES, visit.id)
+            return
+        if not await self._is_personal(opened, visit.address):
+            raise CannotBook(USE_ANOTHER_ADDRESS)
+        route = await self._feature.scheduling.addresses.route(visit.address, opened.view.user)
+        user = await find_identity(common.table, route.user) if route.user else UNKNOWN
         with suppress(_AlreadyConfirmed):
-            async with self._releasing_room(page, visit.uid, start_s, attempt):
-                if visit.event:
-                    view, item = visit.event
-                    draft = draft_of(item.content)
-                    set_times(draft.main, *_event_times(page, start_s, visit.time_zone))
-                    moved = CalendarObject.build(draft.calendar)
-                    await self._guarded(view, guard).put(item.name, moved, item.etag)
-                else:
-                    fields = await self._new_event(visit, visit.page, start_s)
-                    view = self._guarded(visit.page.view, guard)
-                    await self._feature.editor.create(view, fields, visit.uid)
+            await self._write(visit, opened, start_s, user)
+            client = visit.request.client
+            await common.stranger_mail.refund(_PURPOSE, opened.page.id, visit.address, client)
         with suppress(Unavailable):  # The booking is stored, and the job does the rest.
-            await OWNER_ROWS.open(self._common.table, visit.owner).delete(REQUESTS[visit.id])
-            await self._maintenance.notify(visit.owner)
+            await OWNER_ROWS.open(common.table, visit.owner).delete(REQUESTS[visit.id])
 
     async def cancel(self, visit: Visit) -> None:
         """Cancel a confirmed booking that has not begun. Raises CannotBook."""
@@ -292,111 +253,67 @@ class Bookings(ReplyListener, SlotGuard):
             return
         owner = change.view.owner
         last = await self._row(owner).read(LAST_BOOKING)
-        if await self._slots.is_booked(owner, occurrence.span(), change.new.uid):
+        if await self._slots.is_booked(owner, change.new, occurrence.span()):
             raise ObjectChanged(tr("somebody else has booked this time in the meantime"))
         change.operations += last.replace(self._common.environment.entropy(8).hex())
 
-    async def count_changeable(self, owner: str, hosts: Container[str] | None) -> int:
-        """Count the bookings that visitors can still cancel. `hosts` selects those of some users."""
-        count = 0
+    async def coming(self, owner: str) -> AsyncIterator[Visit]:
+        """Yield the bookings with an owner that have not begun."""
         async for record in self._row(owner).scan(BOOKINGS):
-            booking = record.value
-            if not booking.is_link_ended and (hosts is None or name_of(booking.host) in hosts):
-                with suppress(NoSuchBookingPage, NoSuchObject):
-                    visit = await self._confirmed(owner, record.key, booking)
-                    count += visit.state == "confirmed"
-        return count
+            try:
+                visit = await self._visits.confirmed(owner, record.key, record.value)
+            except NoSuchBookingPage, NoSuchObject:
+                continue
+            if visit.state == "confirmed":
+                yield visit
 
     async def reply_received(self, owner: str, uid: str) -> None:
         """Cancel a booking whose visitor has declined it, unless the owner has made it a series."""
-        if not uid.startswith(UID_PREFIX):
-            return
-        booking_id = uid.rpartition("-")[2]
-        if not _DIGEST.fullmatch(booking_id):
-            return
-        booking = await self._row(owner).get(BOOKINGS[booking_id])
-        if booking is None or booking.uid != uid:
-            return
-        with suppress(NoSuchBookingPage, NoSuchObject):
-            visit = await self._confirmed(owner, booking_id, booking)
-            if visit.event and _has_declined(visit.event[1].content, visit.address):
-                await self.cancel(visit)
+        if found := await self._visits.find(owner, uid):
+            with suppress(NoSuchBookingPage, NoSuchObject):
+                visit = await self._visits.confirmed(owner, *found)
+                if visit.event and _has_declined(visit.event[1].content, visit.address):
+                    await self.cancel(visit)
 
-    async def _confirmed(self, owner: str, booking_id: str, booking: Booking) -> Visit:
-        visit = Visit(
-            id=booking_id,
-            owner=owner,
-            state="canceled",
-            title=booking.title,
-            uid=booking.uid,
-            host=booking.host,
-            time_zone=booking.time_zone,
-        )
-        found = await find_event(self._common.table, self._feature, owner, booking)
-        if found is None:
-            return visit
-        calendar, item = found
-        view = await self._pages.as_host(booking.host, calendar.owner, calendar.id)
-        if view is None:
-            raise NoSuchBookingPage
-        lines = attendees(item.content.main)
-        # A host who books the own page does not become an attendee.
-        known = [*lines, *self._feature.scheduling.addresses.personal(view.user)]
-        address = next((each for each in known if _digest(each) == booking.visitor), "")
-        occurrence = item.content.find("")
-        if not address or occurrence is None or is_cancelled(item.content.main):
-            return visit
-        start_s, end_s = map(int, occurrence.span(ZoneInfo(booking.time_zone)))
-        line = lines.get(address)
-        is_over = start_s <= self._common.environment.now()
-        if line and not is_over and await self._has_only_cancellation(view, line):
-            return visit
-        name = label_of(line) or address
-        visit = evolve(visit, start_s=start_s, end_s=end_s, address=address, name=name)
-        if is_over:
-            return evolve(visit, state="over")
-        opened = None
-        # One free slot is not enough to move a series, or an event in the calendar of another owner.
-        if calendar.owner == owner and not item.content.main.get("RRULE"):
-            opened = await self._page_for_moves(owner, booking, item.content)
-        return evolve(
-            visit, state="confirmed", page=opened, event=(view, await view.get(item.name))
-        )
-
-    async def _has_only_cancellation(self, view: CalendarView[Manage], visitor: Property) -> bool:
-        """Return whether a booking is restored, and its visitor has not been invited again."""
-        if not is_uninvited(visitor):
-            return False
-        route = await self._feature.scheduling.addresses.route(address_of(visitor), view.user)
-        return route.user != view.user  # An alias of the host gets no invitation.
-
-    async def _page_for_moves(
-        self, owner: str, booking: Booking, content: CalendarObject
-    ) -> OpenPage | None:
-        """Open a booking's page with the room of its event. The page may have another room by now."""
-        page = next((x for x in await self._pages.owned_by(owner) if x.id == booking.page), None)
-        opened = await self._pages.find_open(page) if page else None
-        if opened is None:
-            return None
-        invited = attendees(content.main)
-        if opened.room and comparable(opened.room.address) in invited:
-            return opened
-        rooms = await self._feature.scheduling.rooms.all()
-        room = next((each for each in rooms if comparable(each.address) in invited), None)
-        settings = replace(opened.page.settings, room=room.name if room else "")
-        return evolve(opened, page=replace(opened.page, settings=settings), room=room)
+    async def _write(self, visit: Visit, opened: OpenPage, start_s: int, user: Identity) -> None:
+        """Create or move a booking's event. `user` is the account of a new booking's visitor."""
+        page, attempt = opened.page, self._common.environment.entropy(8).hex()
+        guard = partial(self._take_slot, visit, page, start_s, attempt, user=user)
+        times = _event_times(page, start_s, start_s + visit.wish.length_s)
+        async with self._releasing_room(page, visit.uid, start_s, attempt):
+            if visit.event:
+                view, item = visit.event
+                draft = draft_of(item.content)
+                set_times(draft.main, *times)
+                moved = CalendarObject.build(draft.calendar)
+                await self._guarded(view, guard).put(item.name, moved, item.etag)
+            else:
+                fields = await self._new_event(visit, opened, times, is_of_user=bool(user))
+                view = self._guarded(opened.view, guard)
+                await self._feature.editor.create(view, fields, visit.uid)
+        with suppress(Unavailable):  # The booking is stored, and the job does the rest.
+            await self._maintenance.notify(visit.owner)
 
     async def _take_slot(
-        self, visit: Visit, page: BookingPage, start_s: int, attempt: str, change: Change
+        self,
+        visit: Visit,
+        page: BookingPage,
+        start_s: int,
+        attempt: str,
+        change: Change,
+        *,
+        user: Identity,
     ) -> None:
         """Check a slot, and make the write of its event fail if the owner gets another booking first."""
         last, stored = await self._row(visit.owner).read_many((LAST_BOOKING, BOOKINGS[visit.id]))
         if stored and visit.event is None:
             raise _AlreadyConfirmed
-        await self._slots.check(page, start_s, visit.uid)
+        await self._slots.check(page, start_s, visit.wish)
+        if visit.event is None:
+            await self._check_person_limit(page, visit.address)
         if page.settings.room:
-            await self._slots.claim_room(page, start_s, visit.uid, attempt)
-        end_s = _end_of(page, start_s)
+            await self._slots.claim_room(page, start_s, visit.wish, attempt)
+        end_s = start_s + visit.wish.length_s
         change.operations += last.replace(attempt)
         if not stored:
             booking = Booking(
@@ -404,13 +321,41 @@ class Bookings(ReplyListener, SlotGuard):
                 title=visit.title,
                 uid=visit.uid,
                 host=visit.host,
-                visitor=_digest(comparable(visit.address)),
+                visitor=digest(comparable(visit.address)),
                 time_zone=visit.time_zone,
                 review_s=end_s + KEPT_S,
+                user=user,
             )
             change.operations += stored.replace(booking)
         kind: Literal["booked", "moved"] = "moved" if visit.event else "booked"
         await self._add_news(visit, kind, (start_s, end_s), attempt, change)
+
+    async def _check_person_limit(self, page: BookingPage, address: str) -> None:
+        limit = page.settings.person_limit
+        if limit and len(await self._coming_of(page, address)) >= limit:
+            raise CannotBook(
+                trn(
+                    "Each person can have {count} upcoming booking here. Reschedule or cancel yours instead.",
+                    "Each person can have {count} upcoming bookings here. Reschedule or cancel one of yours.",
+                    limit,
+                )
+            )
+
+    async def _coming_of(self, page: BookingPage, address: str) -> list[ShownOccurrence]:
+        """Return a person's bookings at a page that are not over, under any spelling of the address."""
+        addresses = self._feature.scheduling.addresses
+        user = (await addresses.route(address, name_of(page.host))).user
+        identity = await find_identity(self._common.table, user) if user else UNKNOWN
+        found = {}
+        for each in await self._slots.coming(page):
+            content = each.item.content
+            guests = attendees(content.main).keys() - {organizer_of(content)}
+            if identity:
+                record = await self._visits.find(page.owner, each.item.uid)
+                guests |= {address} if record and record[1].user == identity else set()
+            if mailbox_of(address) in map(mailbox_of, guests):
+                found[each.item.uid] = each
+        return list(found.values())
 
     async def _add_news(
         self,
@@ -420,6 +365,8 @@ class Bookings(ReplyListener, SlotGuard):
         token: str,
         change: Change,
     ) -> None:
+        if not visit.host:
+            return
         news = BookingNews(
             kind=kind,
             host=visit.host,
@@ -451,23 +398,25 @@ class Bookings(ReplyListener, SlotGuard):
             if room and await self._slots.has_room(room, uid, start_s):
                 await self._slots.release_room(room, attempt)
 
-    async def _new_event(self, visit: Visit, opened: OpenPage, start_s: int) -> EventFields:
+    async def _new_event(
+        self, visit: Visit, opened: OpenPage, times: tuple[datetime, datetime], *, is_of_user: bool
+    ) -> EventFields:
         settings, room, host = opened.page.settings, opened.room, opened.view.user
-        start, end = _event_times(opened.page, start_s, visit.time_zone)
-        # A calendar's public link must show neither who has booked nor what a stranger has typed.
-        is_published = LINK in opened.view.collection.properties
-        # The secret link stays out of the event, which the readers of the calendar see.
-        advice = translate(
-            tr("To reschedule or cancel, open the link in the email with which you confirmed.")
-        )
+        paragraphs = [settings.description]
+        if visit.request and visit.request.answer:
+            paragraphs.append(f"{settings.question}\n{visit.request.answer}".strip())
+        # The readers of the calendar see the event, so only mails get a link that needs no login.
+        if is_of_user:
+            url = self._visits.url_of(visit.owner, for_user(visit.id))
+            paragraphs.append(translate(texts.link_to_booking(url)))
         # Scheduling writes a room into the location while it is booked.
         instrument = room.title if room and room.kind != "room" else ""
         return EventFields(
-            title=settings.title if is_published else f"{settings.title}: {visit.name}",
-            start=start,
-            end=end,
+            title=f"{settings.title}: {visit.name}",
+            start=times[0],
+            end=times[1],
             place=settings.location or instrument,
-            description=f"{settings.description}\n\n{advice}".strip(),
+            description="\n\n".join(filter(None, paragraphs)),
             attendees=[
                 Visitor(visit.address, visit.name, language=language_tag(reader_locale.get())),
                 *([Attendee(room.address)] if room else []),
@@ -482,36 +431,6 @@ class Bookings(ReplyListener, SlotGuard):
         post = self._feature.scheduling.addresses.post
         return await post.is_personal(address, opened.view.user, if_unknown=if_unknown)
 
-    async def _mail_refusal(self, page: BookingPage, address: str) -> None:
-        subject = tr("Your booking of “{title}” was not possible", title=page.settings.title)
-        await self._mail(page, address, subject, (_USE_ANOTHER_ADDRESS, _IF_UNASKED))
-
-    async def _mail_link(self, page: BookingPage, request: BookingRequest, secret: str) -> None:
-        """Send the mail that asks for a confirmation. It has nothing that the visitor has typed."""
-        common = self._common
-        subject = tr("Confirm your booking of “{title}”", title=page.settings.title)
-        zone = ZoneInfo(request.time_zone)
-        span = request.start_s, _end_of(page, request.start_s)
-        start, end = (datetime.fromtimestamp(each, zone) for each in span)
-        paragraphs = (
-            subject,
-            tr("When: {time}", time=texts.time_span(start, end)),
-            tr("Open this link within an hour. The time is not reserved until you confirm it."),
-            common.http.lb_url.rstrip("/") + booking_path(page.owner, secret),
-            tr("Keep this email. The same link lets you reschedule or cancel."),
-            _IF_UNASKED,
-        )
-        await self._mail(page, request.address, subject, paragraphs)
-
-    async def _mail(
-        self, page: BookingPage, address: str, subject: str, paragraphs: Sequence[str]
-    ) -> None:
-        host = name_of(page.host)
-        cause = MailCause((host,), "/calendar/booking", host, reader_locale.get())
-        await self._common.offered(NoticeSender).send(
-            address, subject, Listed.of(paragraphs, "\n\n"), cause=cause
-        )
-
     def _guarded(
         self, view: CalendarView[Level], guard: Callable[[Change], Awaitable[None]]
     ) -> CalendarView[Level]:
@@ -521,19 +440,15 @@ class Bookings(ReplyListener, SlotGuard):
         return CALENDAR_ROWS.open(self._common.table, owner)
 
 
-def booking_path(owner: str, secret: str) -> str:
-    return f"{LINK_PATH}{shown_name(owner)}/booking/{secret}"
-
-
 def is_ambiguous(moment: datetime) -> bool:
     """Return whether the clocks show this time twice, because daylight saving time ends."""
     return moment.replace(fold=0).utcoffset() != moment.replace(fold=1).utcoffset()
 
 
-def _event_times(page: BookingPage, start_s: int, time_zone: str) -> tuple[datetime, datetime]:
-    """Return the times of an event in the visitor's zone, which the invitation then uses."""
-    zone = ZoneInfo(time_zone)
-    start, end = (datetime.fromtimestamp(x, zone) for x in (start_s, _end_of(page, start_s)))
+def _event_times(page: BookingPage, start_s: int, end_s: int) -> tuple[datetime, datetime]:
+    """Return the times of an event in the page's zone. Only the texts of mails use that of the visitor."""
+    zone = ZoneInfo(page.settings.time_zone)
+    start, end = (datetime.fromtimestamp(each, zone) for each in (start_s, end_s))
     # iCalendar cannot name the second of two equal local times (RFC 5545, 3.3.5).
     if is_ambiguous(start) or is_ambiguous(end) or start.utcoffset() != end.utcoffset():
         return start.astimezone(UTC), end.astimezone(UTC)
@@ -545,8 +460,16 @@ def _has_declined(content: CalendarObject, address: str) -> bool:
     return line is not None and answer_of(line) == "DECLINED" and not content.main.get("RRULE")
 
 
-def _end_of(page: BookingPage, start_s: int) -> int:
-    return start_s + page.settings.duration_minutes * 60
+def _checked_answer(page: BookingPage, text: str) -> str:
+    """Return the answer to a page's question. Raises CannotBook."""
+    if not page.settings.question:
+        return ""
+    answer = clean_text(text)
+    if not 0 < len(answer) <= MAX_ANSWER_CHARS:
+        raise CannotBook(
+            tr("Answer the question in at most {limit} characters.", limit=MAX_ANSWER_CHARS)
+        )
+    return answer
 
 
 def _typed_address(text: str) -> str:
@@ -560,7 +483,3 @@ def _typed_address(text: str) -> str:
 
 def _unchangeable() -> CannotBook:
     return CannotBook(tr("This booking can no longer be changed here."))
-
-
-def _digest(text: str) -> str:
-    return hashlib.sha256(text.encode(errors="replace")).hexdigest()[:32]

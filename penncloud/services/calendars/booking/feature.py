@@ -9,21 +9,27 @@ from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, json_file
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.secrets import Secret
+from penncloud.services.base.signed_tokens import SignedTokens
 from penncloud.services.calendars.booking.access_rules import ACCESS_RULES
 from penncloud.services.calendars.booking.bookings import Bookings
 from penncloud.services.calendars.booking.links import BookingLinks
+from penncloud.services.calendars.booking.mails import VisitorMails
 from penncloud.services.calendars.booking.maintenance import BookingMaintenance
 from penncloud.services.calendars.booking.pages import BookingPages
 from penncloud.services.calendars.booking.rows import (
+    BOOKINGS,
     CLAIM_ROW,
     LINK_ROW,
     MAINTENANCE,
     OWNER_ROWS,
 )
 from penncloud.services.calendars.booking.slots import Slots
+from penncloud.services.calendars.booking.subjects import Subjects
+from penncloud.services.calendars.booking.visits import Visits
+from penncloud.services.calendars.cells import CALENDAR_ROWS
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.common import Common
-from penncloud.services.identity.consequences import affected_groups, link_consequences
+from penncloud.services.identity.consequences import link_consequences
 
 
 class BookingFeature(Feature):
@@ -40,13 +46,24 @@ class BookingFeature(Feature):
         self._common = common
         feature = common.feature(CalendarsFeature)
         self.pages = BookingPages(common, feature.calendars, feature.scheduling.rooms)
-        self.slots = Slots(common, feature.calendars, feature.scheduling)
-        self._maintenance = BookingMaintenance(common, feature)
-        self.bookings = Bookings(common, feature, self.pages, self.slots, self._maintenance)
+        self.subjects = Subjects(common, feature.calendars, feature.scheduling.rooms, self.pages)
+        self.slots = Slots(common, feature.calendars, feature.scheduling, self.subjects)
+        tokens, mails = SignedTokens(common.table, common.environment), VisitorMails(common)
+        self.visits = Visits(common, feature, self.pages, self.subjects, tokens)
+        self._maintenance = BookingMaintenance(common, feature, self.subjects, self.visits, mails)
+        self.bookings = Bookings(
+            common=common,
+            feature=feature,
+            visits=self.visits,
+            mails=mails,
+            slots=self.slots,
+            maintenance=self._maintenance,
+        )
         self.links = BookingLinks(common, self.pages)
+        common.accounts.before_enabling.append(self._review_bookings)
 
     def offers(self) -> Sequence[object]:
-        return self.links, self.bookings
+        return self.links, self.bookings, self.subjects, self.visits
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
         return {MAINTENANCE: self._maintenance.run}
@@ -58,6 +75,14 @@ class BookingFeature(Feature):
         )
         return [self.links.secret(tr("links of booking pages"), effect)]
 
+    async def account_disabled(self, user: str) -> None:
+        await self._review_bookings(user)
+
+    async def _review_bookings(self, user: str) -> None:
+        """Let the job tell visitors that their host is disabled or back, unless that is undone at once."""
+        if await CALENDAR_ROWS.open(self._table, user).has_any(BOOKINGS):
+            await self._common.jobs.expect_change(MAINTENANCE, user)
+
     async def has_data(self, owner: str) -> bool:
         return bool(await self.pages.owned_by(owner))
 
@@ -68,7 +93,7 @@ class BookingFeature(Feature):
     async def consequences(self, action: Action) -> Sequence[Consequence]:
         links = link_consequences(self._common, self.links, action, are_transferred=False)
         found = [each async for each in links]
-        found += [each async for each in self._ended_links_of_visitors(action)]
+        found += [each async for each in self._effects_on_visitors(action)]
         if action.verb != "delete":
             return found
         for page in await self.pages.owned_by(action.name):
@@ -88,25 +113,30 @@ class BookingFeature(Feature):
             )
         return found
 
-    async def _ended_links_of_visitors(self, action: Action) -> AsyncIterator[Consequence]:
-        """Yield the bookings that stay, although their host leaves or their calendar is transferred."""
-        hosts_by_owner: dict[str, Sequence[str] | None] = {
-            group.name: action.leavers_of(group.name, group.members)
-            for group in await affected_groups(self._common, action)
-            if not action.deletes(group.name)
-        }
+    async def _effects_on_visitors(self, action: Action) -> AsyncIterator[Consequence]:
+        """Yield the bookings that stay, although their host is disabled or their calendar is transferred."""
         # A deletion without a transfer cancels the events, which the calendars report.
-        if action.verb == "disable" or action.new_owner:
-            hosts_by_owner[action.name] = None
-        for owner, hosts in hosts_by_owner.items():
-            if count := await self.bookings.count_changeable(owner, hosts):
-                text = trn(
-                    "{count} booking with {owner} stays, but its visitor can no longer change it.",
-                    "{count} bookings with {owner} stay, but their visitors can no longer change them.",
-                    count,
-                    owner=account_name(owner),
-                )
-                yield Consequence("loss", "booking", account_name(owner), text)
+        if action.verb != "disable" and not action.new_owner:
+            return
+        visits = [each async for each in self.bookings.coming(action.name)]
+        if not visits:
+            return
+        owner = account_name(action.name)
+        if action.new_owner:
+            text = trn(
+                "{count} booking with {owner} stays, but its visitor can no longer change it.",
+                "{count} bookings with {owner} stay, but their visitors can no longer change them.",
+                len(visits),
+                owner=owner,
+            )
+        else:
+            text = trn(
+                "{count} booking with {owner} stays. Its visitor can cancel it, but not reschedule it.",
+                "{count} bookings with {owner} stay. Their visitors can cancel, but not reschedule.",
+                len(visits),
+                owner=owner,
+            )
+        yield Consequence("loss", "booking", owner, text)
 
     def inheritance(self) -> Inheritance:
         return Inheritance(given=(trc("data of a deleted account", "booking pages"),))

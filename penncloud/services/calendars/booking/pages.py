@@ -64,6 +64,10 @@ class OpenPage:
     room: Room | None
     link: PublicLink
 
+    @property
+    def location(self) -> str:
+        return self.page.settings.location or (self.room.title if self.room else "")
+
 
 @frozen
 class BookingPages:

@@ -100,6 +100,7 @@ class Booking(Stored, frozen=True, kw_only=True):
     visitor: a digest of the address, so that no personal data outlives the event.
     review_s: when the job checks whether the event is over.
     is_link_ended: a thief may have the mail with the visitor's link.
+    user: the visitor's account, if there is one.
     reminded_s: the start of which the visitor has been reminded.
     is_told_of_absence: the visitor has been told that the host is disabled.
     """
@@ -112,6 +113,7 @@ class Booking(Stored, frozen=True, kw_only=True):
     time_zone: str
     review_s: int
     is_link_ended: bool = False
+    user: Identity = UNKNOWN
     reminded_s: int = 0
     is_told_of_absence: bool = False
 

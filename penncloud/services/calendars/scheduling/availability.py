@@ -5,7 +5,7 @@ Every user may ask, and learns only the times (RFC 6638, 5).
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta, tzinfo
 from itertools import islice
 from math import inf
@@ -13,7 +13,7 @@ from typing import Final
 
 from attrs import frozen
 
-from penncloud.services.calendars.busy import Busy, busy_times
+from penncloud.services.calendars.busy import Busy, RoomBookings, merged_times, personal_busy_events
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.preferences import Preferences, opaque_calendars, preferences_of
 from penncloud.services.calendars.scheduling.addresses import Addresses
@@ -33,6 +33,7 @@ class Availability:
     _calendars: Calendars
     _addresses: Addresses
     _people: People
+    _bookings: Callable[[], RoomBookings]  # It is lazy, because booking pages need calendars.
 
     async def busy(
         self,
@@ -66,15 +67,11 @@ class Availability:
                 off += time_off(hours, datetime.fromtimestamp(start_s, zone))
         else:
             return None
-        return off + await busy_times(
-            views,
-            start_s,
-            end_s,
-            zone,
-            [*own, address],
-            without_uid=without_uid,
-            is_for_person=True,
+        events = personal_busy_events(
+            views, start_s, end_s, zone, [*own, address], bookings=self._bookings()
         )
+        found = [(each, kind) async for _, each, kind in events if each.item.uid != without_uid]
+        return off + merged_times(found, start_s, end_s)
 
 
 def free_starts(

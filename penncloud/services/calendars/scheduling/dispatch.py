@@ -25,6 +25,7 @@ from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.notifications import Notification
 from penncloud.services.base.records import TEXT, AccountKey, Row, digits, msgpack_of
 from penncloud.services.base.rights import Edit
+from penncloud.services.calendars.booked import BookingVisitors, MailedVisitor
 from penncloud.services.calendars.calendars import FEATURE, Calendars
 from penncloud.services.calendars.cells import CALENDAR_ROWS
 from penncloud.services.calendars.ical.components import Component, Property
@@ -49,7 +50,7 @@ from penncloud.services.calendars.scheduling.room_replies import (
     with_room_replies,
 )
 from penncloud.services.calendars.scheduling.versions import draft_of
-from penncloud.services.calendars.view import SEPARATOR, CalendarView, event_url
+from penncloud.services.calendars.view import BOOKING_PREFIX, SEPARATOR, CalendarView, event_url
 from penncloud.services.collections.collections import BadObject, NoSuchCollection
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import NamedAddress
@@ -203,14 +204,15 @@ class Dispatch:
         replies = await self._book_rooms(owner, key, pending)
         for number, letter in enumerate(pending.letters):
             message = with_room_replies(CalendarObject(letter.data), replies)
-            problems |= await self._deliver(pending, letter, message, f"{_token(key)}-{number}")
+            token = f"{_token(key)}-{number}"
+            problems |= await self._deliver(owner, pending, letter, message, token)
         await self._record_rooms(owner, key, pending, replies)
         if problems:
             await self._report(owner, key, pending, problems)
         await self._row(owner).delete(_PENDING[key])
 
     async def _deliver(
-        self, pending: Pending, letter: Letter, message: CalendarObject, token: str
+        self, owner: str, pending: Pending, letter: Letter, message: CalendarObject, token: str
     ) -> dict[str, str]:
         """Deliver a scheduling message to local calendars and by mail. Return the errors by address."""
         problems: dict[str, str] = {}
@@ -241,7 +243,7 @@ class Dispatch:
             if not route.is_hidden:  # The organizer may know who has that event.
                 problems[address] = tr("the calendar has another event with the same UID")
         if letter.mailed:
-            problems |= await self._mail(pending.actor, token, letter, message)
+            problems |= await self._mail(owner, pending.actor, token, letter, message)
         return problems
 
     async def _notify(
@@ -290,7 +292,7 @@ class Dispatch:
         return event
 
     async def _mail(
-        self, actor: str, token: str, letter: Letter, message: CalendarObject
+        self, owner: str, actor: str, token: str, letter: Letter, message: CalendarObject
     ) -> dict[str, str]:
         """Send a letter by mail. Return the failure reasons by refused address."""
         event = await self._with_author_name(letter.news, message.components[0])
@@ -300,17 +302,22 @@ class Dispatch:
         actor_locale = await self._common.locales.of(actor)  # Users get notifications instead.
 
         @lru_cache(maxsize=8)
-        def write(language: str, unlisted: frozenset[str]) -> tuple[str, str, bytes]:
+        def write(
+            language: str, unlisted: frozenset[str], visitor: MailedVisitor | None
+        ) -> tuple[str, str, bytes]:
             """Write the mail to the visitor of a booking page, or without a language, to anybody else."""
-            shown = without_attendees(message, unlisted)
-            described = shown.components[0].copy()
-            if author:
-                described.set(author)
+            shown, time = without_attendees(message, unlisted), letter.time
             with speaking(choose_locale(language) if language else actor_locale):
-                subject = f"{translate(heading)} \N{EN DASH} {translate(letter.time)}"
-                text = texts.mail_text(
-                    letter.news, described, letter.time, is_for_visitor=bool(language)
-                )
+                if visitor and not event.get("RRULE"):
+                    start, end = map(parse_time, letter.times)
+                    time = texts.time_span(start, end, visitor.zone)
+                if visitor and visitor.url and letter.news != "cancelled":
+                    shown = _with_paragraph(shown, translate(texts.link_to_booking(visitor.url)))
+                described = shown.components[0].copy()
+                if author:
+                    described.set(author)
+                subject = f"{translate(heading)} \N{EN DASH} {translate(time)}"
+                text = texts.mail_text(letter.news, described, time, is_for_visitor=bool(language))
             return subject, text, shown.data
 
         # Otherwise deleting an account would cancel events that are now kept in another system.
@@ -318,7 +325,8 @@ class Dispatch:
             return problems | dict.fromkeys(letter.mailed, tr("calendars are turned off"))
         async for address in paced(self._common.environment, letter.mailed):
             unlisted = frozenset(letter.unlisted) - {address}
-            subject, text, data = write(visitor_language(lines.get(address)), unlisted)
+            visitor = await self._visitor((owner, actor), message.uid, address)
+            subject, text, data = write(visitor_language(lines.get(address)), unlisted, visitor)
             problem = await self._addresses.post.send(
                 actor,
                 f"{token}-{address}",
@@ -327,10 +335,18 @@ class Dispatch:
                 subject=subject,
                 text=text,
                 calendar=(message.calendar.word("METHOD"), data),
+                is_asked_for=visitor is not None,
             )
             if problem:
                 problems[address] = problem
         return problems
+
+    async def _visitor(self, owners: Sequence[str], uid: str, address: str) -> MailedVisitor | None:
+        """Return the visitor with an address, if the event is a booking with one of the owners."""
+        for owner in dict.fromkeys(owners) if uid.startswith(BOOKING_PREFIX) else ():
+            if found := await self._common.offered(BookingVisitors).visitor(owner, uid, address):
+                return found
+        return None
 
     async def _book_rooms(self, owner: str, key: _Key, pending: Pending) -> list[RoomReply]:
         """Deliver the messages for rooms, and return their replies."""
@@ -425,6 +441,14 @@ async def _mark_failed(view: CalendarView[Edit], name: str, addresses: dict[str,
                 event.set(line.with_parameters(schedule_status=FAILED))
         content = CalendarObject.build(draft.calendar)
         await write_copy(view, name, content, item.notes, ignores_quota=True)
+
+
+def _with_paragraph(message: CalendarObject, text: str) -> CalendarObject:
+    draft = draft_of(message)
+    for event in draft.components:
+        event.set_text("DESCRIPTION", f"{event.text('DESCRIPTION')}\n\n{text}".strip())
+        event.remove("X-ALT-DESC")  # Outlook would show it instead.
+    return CalendarObject.build(draft.calendar)
 
 
 def _is_much(letters: Sequence[Letter]) -> bool:

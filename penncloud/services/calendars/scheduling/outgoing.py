@@ -12,7 +12,7 @@ from typing import Final, Literal
 from attrs import evolve, frozen
 
 from penncloud.services.calendars.ical.components import Component, Property, new_calendar
-from penncloud.services.calendars.ical.fields import REQUIRED
+from penncloud.services.calendars.ical.fields import REQUIRED, visitor_language
 from penncloud.services.calendars.ical.locations import place_of, write_place, write_rooms
 from penncloud.services.calendars.ical.objects import CalendarObject, is_private
 from penncloud.services.calendars.ical.series import Occurrence, sequence_of
@@ -246,6 +246,8 @@ def messages_to(
     singles = list(_single_messages(addresses, old, new, dates, stamp_s))
     if len(singles) > (MAX_SINGLE_MESSAGES if is_mail else 1):
         return [Message("changed", whole, has[0])]
+    if is_mail and not singles and _has_other_hosts(had[0], has[0], addresses):
+        return [Message("changed", whole, has[0])]
     if is_mail:
         return singles
     if singles:
@@ -382,6 +384,12 @@ def _meaning(line: Property) -> tuple[str, ...]:
         role = line.parameter("ROLE").upper() or REQUIRED
         return line.name, address_of(line), line.parameter("CN"), role, answer_of(line)
     return line.name, line.parameters, line.text
+
+
+def _has_other_hosts(before: Occurrence, after: Occurrence, addresses: Collection[str]) -> bool:
+    """Return whether an attendee is the visitor of a booking, and now meets other people."""
+    is_visitor = bool(visitor_language(find_attendee(before.component, addresses)))
+    return is_visitor and attendees(before.component).keys() != attendees(after.component).keys()
 
 
 def _is_news(before: Occurrence | None, after: Occurrence | None) -> bool:

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
+from functools import partial
 from math import inf
 from typing import Final
 
@@ -22,6 +23,8 @@ from penncloud.platform.i18n import tr, wording_of
 from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.rights import Edit, Manage, NotAllowed
 from penncloud.services.calendars.alarms_of_others import AlarmsOfOthers
+from penncloud.services.calendars.booked import BookingVisitors
+from penncloud.services.calendars.busy import RoomBookings
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.editing import Editor
 from penncloud.services.calendars.ical.components import MAX_LINES, TOO_MANY_LINES, Component
@@ -88,6 +91,7 @@ from penncloud.services.calendars.scheduling.versions import (
 from penncloud.services.calendars.view import (
     ALIASES,
     AUTHOR,
+    BOOKING_PREFIX,
     INVITED,
     ORGANIZER,
     SEPARATOR,
@@ -136,7 +140,8 @@ class Scheduling:
             post, self.rooms, common.cluster.domain, common.locales, common.renamed
         )
         self.notes_rights = NotesRights(common, self.addresses)
-        self.availability = Availability(calendars, self.addresses, common.people)
+        bookings = partial(common.offered, RoomBookings)
+        self.availability = Availability(calendars, self.addresses, common.people, bookings)
         self.reception = Reception(common, calendars, self.addresses)
         editor = Editor(common, AlarmsOfOthers(common, calendars), BookedRooms(common, self.rooms))
         self.proposals = Proposals(common.environment, self.addresses, editor, common.references)
@@ -190,6 +195,8 @@ class Scheduling:
         await self._prepare_messages(change)
         await self.notes_rights.prepare(change)
         note_assignment(change, self._common)
+        if change.new and change.new.uid.startswith(BOOKING_PREFIX) and INVITED not in change.notes:
+            await self._common.offered(BookingVisitors).expect_change(change.view.owner)
 
     async def _prepare_messages(self, change: Change) -> None:
         view, notes = change.view, change.notes

@@ -126,6 +126,10 @@ def _sentence_for_visitor(news: str, event: Component) -> str:
     return headline(news, event)[1]
 
 
+def link_to_booking(url: str) -> str:
+    return Listed.of((tr("To reschedule or cancel, open this link:"), url), "\n")
+
+
 def mail_text(news: str, event: Component, time: str, *, is_for_visitor: bool = False) -> str:
     """Return the body text of an invitation mail, in the reader's language."""
     sentence = _sentence_for_visitor(news, event) if is_for_visitor else headline(news, event)[1]

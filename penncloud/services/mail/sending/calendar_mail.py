@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 from typing import Final
 
-from attrs import frozen
+from attrs import evolve, frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import message_of, speaking, translate
@@ -110,8 +110,13 @@ class CalendarMail(CalendarMailer):
         subject: str,
         text: str,
         calendar: tuple[str, bytes],
+        is_asked_for: bool = False,
     ) -> str:
-        """Send an iTIP method with its data, once per token. Return the reason if refused, or else ""."""
+        """Send an iTIP method with its data, once per token. Return the reason if refused, or else "".
+
+        is_asked_for: the recipient has confirmed a booking, so the user's daily limit does not apply.
+        """
+        outbox = evolve(self._outbox, max_recipients_per_day=0) if is_asked_for else self._outbox
 
         def write(_body_id: str) -> AsyncIterator[bytes]:
             # The ids of bodies are consecutive. With those, a guest could forge the bounce of another.
@@ -133,7 +138,7 @@ class CalendarMail(CalendarMailer):
             with speaking(await self._addresses.locale_of(addresses[0], user)):
                 subject, text = translate(subject), translate(text)
             submission = Submission(user, sender.address, addresses, write, keeps_copy=False)
-            await self._outbox.send(token, submission)
+            await outbox.send(token, submission)
         except _REFUSALS as error:
             return message_of(error)
         return ""

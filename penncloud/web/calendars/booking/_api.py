@@ -47,6 +47,7 @@ class BookingPageInfo(msgspec.Struct, frozen=True):
     """A booking page. Its URL ends with `path`, which is empty while its link is `off`.
 
     A link is `suspended` if its maker no longer manages the calendar, or the calendar or room is gone.
+    `subject` tells whose time visitors book. It follows from the owner and the settings.
     """
 
     key: str
@@ -56,6 +57,7 @@ class BookingPageInfo(msgspec.Struct, frozen=True):
     settings: BookingPageFields
     has_password: bool
     last_day: date | None
+    subject: Literal["person", "group", "instrument"]
 
 
 class FreeSlots(msgspec.Struct, frozen=True):
@@ -153,4 +155,5 @@ async def _info(
         settings=fields,
         has_password=bool(limits["password"]),
         last_day=limits["last_day"],
+        subject=(await call.cloud.feature(BookingFeature).subjects.of(page)).kind,
     )

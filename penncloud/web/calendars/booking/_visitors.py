@@ -5,35 +5,35 @@ No GET changes anything, because mail scanners open links.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from datetime import date, datetime, timedelta, tzinfo
+from datetime import datetime, tzinfo
 from functools import partial
-from itertools import groupby
-from typing import Any, Final, NamedTuple
-from urllib.parse import urlencode
+from typing import Any, Final
+from urllib.parse import quote, urlencode
 from zoneinfo import ZoneInfo
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.throttle import TooManyAttempts
-from penncloud.services.calendars.booking.bookings import (
-    CannotBook,
-    NoSuchBooking,
-    Visit,
-    is_ambiguous,
-)
+from penncloud.services.calendars.booking.bookings import CannotBook
 from penncloud.services.calendars.booking.feature import BookingFeature
-from penncloud.services.calendars.booking.hours import bookable_period, first_instant
+from penncloud.services.calendars.booking.hours import bookable_period
 from penncloud.services.calendars.booking.pages import NoSuchBookingPage, OpenPage
 from penncloud.services.calendars.booking.rows import LINK_PATH, BookingPage
-from penncloud.services.calendars.booking.slots import SlotTaken
+from penncloud.services.calendars.booking.slots import NEW_BOOKING, SlotTaken
+from penncloud.services.calendars.booking.visits import (
+    LoginNeeded,
+    NoSuchBooking,
+    Visit,
+    booking_path,
+)
 from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.view import ObjectChanged
 from penncloud.services.collections.collections import BadObject, NoSuchCollection
 from penncloud.services.formats.addresses import BadAddress
-from penncloud.services.identity.profiles import city_zones, find_zone
+from penncloud.services.identity.profiles import Person, find_zone
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.identity.stranger_mail import MailedLately
 from penncloud.web.calendars._dates import date_text
+from penncloud.web.calendars.booking._month import month_values, time_text
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence
@@ -42,8 +42,6 @@ from penncloud.web.core.links import PasswordPage
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import browser_zone, time_zone
 
-_SHOWN_DAYS: Final = 5
-_SEARCHED_DAYS: Final = 35
 _LATEST_S: Final = 2**35
 # The reasons are about the owner's calendar, which visitors must not learn about.
 _CLOSED: Final = tr("This page cannot take bookings at the moment. Please contact its owner.")
@@ -51,11 +49,7 @@ _MAILED_LATELY: Final = tr(
     "Several emails have gone to this address already. Use the link in one of them, or try again later."
 )
 _TOO_MANY: Final = tr("There have been too many requests. Try again tomorrow.")
-
-
-class _Day(NamedTuple):
-    day: date
-    slots: Sequence[tuple[int, str]]
+_UNWRITABLE: Final = BadObject, NoSuchCollection, QuotaExceeded, TooManyRepetitions
 
 
 class VisitorPages:
@@ -63,6 +57,7 @@ class VisitorPages:
         self._context = context
         feature = context.cloud.feature(BookingFeature)
         self._pages, self._slots, self._bookings = feature.pages, feature.slots, feature.bookings
+        self._visits, self._subjects = feature.visits, feature.subjects
         self._password = PasswordPage(context)
 
     def mount(self, app: Application) -> None:
@@ -79,6 +74,8 @@ class VisitorPages:
         opened = await self._pages.open_link(owner, secret)
         if await self._password.is_due(request, opened.link):
             return await self._password.ask(request, opened.link, opened.page.path)
+        if request.query.text("photo", ""):
+            return await self._photo(request, opened)
         zone = _zone(request, request.query, opened.page)
         if start_s := _start(request.query):
             return await self._show_contact_form(request, opened, start_s, zone)
@@ -90,7 +87,13 @@ class VisitorPages:
             return await self._password.ask(request, opened.link, opened.page.path)
         start_s, zone = _start(form), _zone(request, form, opened.page)
         ask_again = partial(self._show_contact_form, request, opened, start_s, zone)
+        answer, booker = form.text("answer", ""), _booker(request)
         try:
+            if booker and "address" not in form.fields:
+                link = await self._bookings.book_as(
+                    booker.name, opened, start_s, time_zone=str(zone), answer=answer
+                )
+                return see_other(request, booking_path(opened.page.owner, link))
             address = await self._bookings.request(
                 opened,
                 start_s,
@@ -98,9 +101,12 @@ class VisitorPages:
                 address=form.text("address", ""),
                 time_zone=str(zone),
                 client=request.client_address,
+                answer=answer,
             )
         except SlotTaken, TooManyRepetitions:
             return await self._show_free_slots(request, opened, zone, problem=sentence(SlotTaken()))
+        except _UNWRITABLE as error:
+            raise WebError(409, _CLOSED) from error
         except (BadAddress, CannotBook) as error:
             return await ask_again(sentence(error))
         except MailedLately:
@@ -110,22 +116,24 @@ class VisitorPages:
         return await ask_again(sent_to=address)
 
     async def show_booking(self, request: WebRequest, owner: str, secret: str) -> bytes:
-        visit, query = await self._bookings.open(owner, secret), request.query
+        visit, query = await self._open(request, owner, secret), request.query
+        if visit.page and query.text("photo", ""):
+            return await self._photo(request, visit.page)
         zone = find_zone(query.text("zone", "")) or ZoneInfo(visit.time_zone)
         start_s = _start(query)
         if visit.page and query.text("choose", ""):
             return await self._show_free_slots(request, visit.page, zone, visit)
         if visit.page and (start_s or visit.state == "unconfirmed"):
             start_s = start_s or visit.start_s
-            if not await self._free(visit.page.page, start_s, start_s + 1, visit.uid):
+            if not await self._free(visit.page.page, start_s, start_s + 1, visit):
                 return await self._show_free_slots(
                     request, visit.page, zone, visit, sentence(SlotTaken())
                 )
-            return self._booking(request, visit, zone, offered_s=start_s)
-        return self._booking(request, visit, zone)
+            return await self._booking(request, visit, zone, offered_s=start_s)
+        return await self._booking(request, visit, zone)
 
     async def change_booking(self, request: WebRequest, owner: str, secret: str) -> bytes:
-        visit, form = await self._bookings.open(owner, secret), request.form()
+        visit, form = await self._open(request, owner, secret), request.form()
         zone = find_zone(form.text("zone", "")) or ZoneInfo(visit.time_zone)
         try:
             if form.text("cancel", ""):
@@ -136,20 +144,47 @@ class VisitorPages:
             assert visit.page is not None
             return await self._show_free_slots(request, visit.page, zone, visit, sentence(error))
         except (CannotBook, ObjectChanged) as error:
-            return self._booking(
-                request, await self._bookings.open(owner, secret), zone, sentence(error)
-            )
+            visit = await self._open(request, owner, secret)
+            return await self._booking(request, visit, zone, sentence(error))
         except TooManyAttempts as error:
             raise WebError(429, _TOO_MANY) from error
-        except (BadObject, NoSuchCollection, QuotaExceeded, TooManyRepetitions) as error:
+        except _UNWRITABLE as error:
             raise WebError(409, _CLOSED) from error
         return see_other(
             request, f"{LINK_PATH}{owner}/booking/{secret}?{urlencode({'zone': zone})}"
         )
 
-    async def _free(self, page: BookingPage, first_s: int, stop_s: int, uid: str = "") -> list[int]:
+    async def _open(self, request: WebRequest, owner: str, secret: str) -> Visit:
+        user = request.session.name if request.session else ""
         try:
-            return await self._slots.free(page, first_s, stop_s, uid)
+            return await self._visits.open(owner, secret, user)
+        except LoginNeeded as error:
+            login = "/login?next=" + quote(booking_path(owner, secret), safe="")
+            raise WebError(303, tr("Please log in."), {"location": login}) from error
+
+    async def _host(self, opened: OpenPage) -> Person | None:
+        """Return the person or group whom visitors meet, or None for an instrument."""
+        if (await self._subjects.of(opened.page)).kind == "instrument":
+            return None
+        return await self._context.cloud.people.get(opened.page.owner)
+
+    async def _photo(self, request: WebRequest, opened: OpenPage) -> bytes:
+        host = await self._host(opened)
+        photo = await self._context.cloud.people.photo(host.name, is_large=True) if host else None
+        if photo is None:
+            raise WebError(404, tr("There is no such photo."))
+        request.setHeader("content-type", photo.content_type)
+        request.setHeader("cache-control", "private, max-age=3600")
+        request.setHeader("x-robots-tag", "noindex")
+        return photo.content
+
+    async def _free(
+        self, page: BookingPage, first_s: int, stop_s: int, visit: Visit | None = None
+    ) -> list[int]:
+        try:
+            return await self._slots.free(
+                page, first_s, stop_s, visit.wish if visit else NEW_BOOKING
+            )
         except (NoSuchCollection, TooManyRepetitions) as error:
             raise WebError(409, _CLOSED) from error
 
@@ -161,23 +196,13 @@ class VisitorPages:
         visit: Visit | None = None,
         problem: str = "",
     ) -> bytes:
-        """Show the next days that have free slots. The days are those of the visitor's zone."""
+        """Show a month, and the free slots of one day. The days are those of the visitor's zone."""
         page = opened.page
         earliest_s, horizon_s = bookable_period(page.settings, self._context.environment.now())
         earliest, last = (
             datetime.fromtimestamp(x, zone).date() for x in (earliest_s, horizon_s - 1)
         )
-        first = max(min(_first_day(request) or earliest, last), earliest)
-        following = first + timedelta(_SEARCHED_DAYS)
-        span = first_instant(first, 0, zone), first_instant(following, 0, zone)
-        starts = await self._free(page, *span, visit.uid if visit else "")
-        times = (datetime.fromtimestamp(each, zone) for each in starts)
-        days = [
-            _Day(day, [(int(each.timestamp()), _time_text(each)) for each in some])
-            for day, some in groupby(times, datetime.date)
-        ]
-        if len(days) > _SHOWN_DAYS:
-            following = days[_SHOWN_DAYS].day
+        free = partial(self._free, page, visit=visit)
         return await self._page(
             request,
             "slots",
@@ -185,13 +210,8 @@ class VisitorPages:
             problem,
             status=409,
             zone=str(zone),
-            zones=sorted({*city_zones(), "UTC", str(zone)}),
             visit=visit,
-            days=days[:_SHOWN_DAYS],
-            first=first,
-            earliest=earliest,
-            last=last,
-            following=following if following <= last else None,
+            **await month_values(request.query, zone, earliest, last, free),
         )
 
     async def _show_contact_form(
@@ -207,6 +227,7 @@ class VisitorPages:
     ) -> bytes:
         if not sent_to and not await self._free(opened.page, start_s, start_s + 1):
             return await self._show_free_slots(request, opened, zone, problem=sentence(SlotTaken()))
+        is_for_other = request.query.text("other", "") or "address" in request.form().fields
         end_s = start_s + opened.page.settings.duration_minutes * 60
         return await self._page(
             request,
@@ -217,7 +238,9 @@ class VisitorPages:
             zone=str(zone),
             start_s=start_s,
             when=_span_text(start_s, end_s, zone),
+            day=datetime.fromtimestamp(start_s, zone).date(),
             entered=request.form(),
+            booker=None if is_for_other else _booker(request),
             sent_to=sent_to,
         )
 
@@ -225,26 +248,26 @@ class VisitorPages:
         self,
         request: WebRequest,
         name: str,
-        opened: OpenPage,
+        opened: OpenPage | None,
         problem: str,
         *,
         status: int,
         **values: Any,
     ) -> bytes:
         request.setHeader("x-robots-tag", "noindex")
-        settings = opened.page.settings
-        return self._context.page(
-            request,
-            f"calendars/booking_{name}.html",
-            problem,
-            status,
-            settings=settings,
-            owner=(await self._context.cloud.people.get(opened.page.owner)).label,
-            location=settings.location or (opened.room.title if opened.room else ""),
-            **values,
-        )
+        host = await self._host(opened) if opened else None
+        room = opened.room.title if opened and opened.room else ""
+        shared = {
+            "settings": opened.page.settings if opened else None,
+            "host": host,
+            "host_label": host.label if host else room,
+            "photo_url": f"?photo={quote(host.photo)}" if host and host.photo else "",
+            "location": opened.location if opened else "",
+        }
+        template = f"calendars/booking_{name}.html"
+        return self._context.page(request, template, problem, status, **(shared | values))
 
-    def _booking(
+    async def _booking(
         self,
         request: WebRequest,
         visit: Visit,
@@ -254,18 +277,18 @@ class VisitorPages:
         offered_s: int = 0,
     ) -> bytes:
         """Show a booking, and ask whether to confirm it for the time `offered_s`, if there is one."""
-        request.setHeader("x-robots-tag", "noindex")
-        length_s = visit.page.page.settings.duration_minutes * 60 if visit.page else 0
-        return self._context.page(
+        return await self._page(
             request,
-            "calendars/booking_visit.html",
+            "visit",
+            visit.page,
             problem,
-            409,
+            status=409,
+            location=visit.location,
             visit=visit,
             zone=str(zone),
             when=_span_text(visit.start_s, visit.end_s, zone),
             offered_s=offered_s,
-            offered=_span_text(offered_s, offered_s + length_s, zone),
+            offered=_span_text(offered_s, offered_s + visit.wish.length_s, zone),
             asks_to_cancel=bool(request.query.text("cancel", "")),
         )
 
@@ -280,22 +303,14 @@ def _start(fields: Form) -> int:
     return fields.integer("start", 0, 0, _LATEST_S)
 
 
-def _first_day(request: WebRequest) -> date | None:
-    text = request.query.text("from", "").strip()
-    try:
-        return date.fromisoformat(text) if text else None
-    except ValueError as error:
-        raise WebError(400, tr("Enter a date such as 2026-03-31.")) from error
-
-
-def _time_text(moment: datetime, skeleton: str = "jm") -> str:
-    text = date_text(moment, skeleton)
-    return f"{text} ({moment.tzname()})" if is_ambiguous(moment) else text
+def _booker(request: WebRequest) -> Person | None:
+    """Return the logged-in user, who needs to confirm no address."""
+    return request.session.person if request.session and not request.session.is_guest else None
 
 
 def _span_text(start_s: int, end_s: int, zone: tzinfo) -> tuple[str, str]:
     """Return the day and the times of a slot."""
     start, end = (datetime.fromtimestamp(each, zone) for each in (start_s, end_s))
-    until = _time_text(end, "jm" if end.date() == start.date() else "MMMdjm")
-    times = tr("{start} to {end}", start=_time_text(start), end=until)
+    until = time_text(end, "jm" if end.date() == start.date() else "MMMdjm")
+    times = tr("{start} to {end}", start=time_text(start), end=until)
     return date_text(start, "yMMMMEEEEd"), times
