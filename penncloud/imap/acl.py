@@ -101,6 +101,8 @@ class AclCommands:
 
 def _rights(access: MailboxAccess, user: str) -> frozenset[str]:
     """Return the rights of any user in a mailbox."""
+    if access.delegate is not None:
+        return _EDIT if user == access.user else frozenset()
     if access.group is None:
         return _EDIT | {_ADMINISTER} if user == access.owner else frozenset()
     by_role = {Right.READ: _READ, Right.EDIT: _EDIT}
@@ -116,7 +118,7 @@ def _check_unchanged(access: MailboxAccess, old: frozenset[str], new: frozenset[
             f"[CANNOT] The rights are those of the members of {access.owner}."
             " Change them on the page of the group"
         )
-    raise Refused("[CANNOT] Your folders cannot be shared. Use the mailbox of a group")
+    raise Refused("[CANNOT] Single folders cannot be shared. Add a delegate in the mail settings")
 
 
 def _parse_rights(text: str) -> frozenset[str]:

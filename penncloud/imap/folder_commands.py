@@ -257,7 +257,7 @@ def _real_folder(namespaces: Namespaces, name: str) -> NamedFolder:
 
 
 def _root(access: MailboxAccess) -> bytes:
-    return quote(access.owner if access.is_shared else "")
+    return quote(access.name if access.is_shared else "")
 
 
 def _kibibytes(size_bytes: int) -> int:

@@ -1,7 +1,7 @@
 """IMAP namespaces: maps folder names to a user's own folders and to group folders (RFC 2342).
 
-The folders of the group GROUP are below `Shared/GROUP/`. For a user who has a folder with the name `Shared`,
-the namespace is `Shared (2)`, so no folder hides another one.
+The folders of the group or delegating user NAME are below `Shared/NAME/`. For a user who has a folder with
+the name `Shared`, the namespace is `Shared (2)`, so no folder hides another one.
 """
 
 from __future__ import annotations
@@ -90,7 +90,7 @@ class Namespaces:
 
     def prefix(self, access: MailboxAccess) -> str:
         """Return the namespace prefix of a mailbox's folder names, such as `Shared/GROUP/`."""
-        return SEPARATOR.join((self.shared_root, access.owner, "")) if access.is_shared else ""
+        return SEPARATOR.join((self.shared_root, access.name, "")) if access.is_shared else ""
 
     def folders(self) -> list[NamedFolder]:
         return [each for mailbox in (self._own, *self._shared) for each in self._named(mailbox)]
@@ -114,7 +114,7 @@ class Namespaces:
         if not root or root != self.shared_root:
             return self._own, name
         group, _, inner = rest.partition(SEPARATOR)
-        return next((x for x in self._shared if x.access.owner == group and inner), None), inner
+        return next((x for x in self._shared if x.access.name == group and inner), None), inner
 
     def owner_of(self, name: str) -> MailboxAccess:
         """Return the mailbox (a group's or the user's) that a folder name belongs to; default: the user's."""

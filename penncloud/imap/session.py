@@ -452,7 +452,7 @@ class ImapSession(Connection):
             self._subscriptions.pop().stop()
 
     async def _check_membership(self) -> None:
-        """Close the connection if the selected folder belongs to a group that the user has left.
+        """Close the connection if the selected folder is no longer shared with the user.
 
         IMAP has no other way to take a folder from a client. Raises NoSuchMailbox then, and Unavailable.
         """
@@ -513,10 +513,8 @@ class ImapSession(Connection):
         # Watch first, so that no change is missed.
         self._subscriptions = [mailbox.watch(self._on_change)]
         if found.access.is_shared:
-            shared, group = self._context.mail.shared, found.access.owner
-            self._subscriptions.append(
-                shared.watch_access(group, self._user, self._on_members_change)
-            )
+            shared = self._context.mail.shared
+            self._subscriptions += shared.watch_access(found.access, self._on_members_change)
             self._on_members_change()  # The access was checked before the watch.
         try:
             selected = await SelectedFolder.load(self._context.listings, mailbox, status, writable)

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
+from contextlib import suppress
 from email.utils import formatdate
 
 from attrs import define, field, frozen
@@ -110,9 +111,7 @@ class UserDelivery:
             raise Refusal(553, "5.7.1", f"{sender} is not an address of {self.username}")
 
     async def can_send_from(self, sender: Address) -> bool:
-        return await self.service.local_delivery.addresses.can_send_from(
-            self.user, self._qualified(sender)
-        )
+        return await self.service.outbox.can_send_from(self.user, self._qualified(sender))
 
     def _qualified(self, address: Address) -> Address:
         """Add the local domain to an address that lacks one, as scripts send it (RFC 6409, 4.2)."""
@@ -200,6 +199,7 @@ class UserMessage:
         ):
             self._organizer = authors[0]
             data = self._header.replace_author(senders[0], data)
+        data = await self._with_delegate(data)
         await self._store(data)
         await self._check_addresses(self._header.authors)
         # Only the first author decides which server vouches for the message.
@@ -209,6 +209,17 @@ class UserMessage:
         # Recipients see this field, and scripts may have another sender in the envelope.
         for each in self._header.authors[:1]:
             await self._message.set_author(each.address)
+
+    async def _with_delegate(self, data: bytes) -> bytes:
+        """Name the user in Sender if they write on behalf of an author (RFC 5322, 3.6.2)."""
+        outbox, user = self._delivery.service.outbox, self._delivery.user
+        for each in self._header.authors:
+            with suppress(BadAddress):
+                if await outbox.delegating_owner(user, each.address):
+                    if len(self._header.authors) > 1:
+                        raise Refusal(550, "5.7.1", f"From: {each} has to be the only author")
+                    return self._header.set_sender(await outbox.named_address(user), data)
+        return data
 
     async def _store(self, data: bytes) -> None:
         if self._delivery.service.rspamd is not None or self._organizer is not None:
@@ -338,13 +349,20 @@ class _SubmissionHeader(HeaderFilter):
 
     def replace_author(self, author: NamedAddress, data: bytes) -> bytes:
         """Replace From and Sender by a new From, here and in `data`, which begins with this section."""
+        return self._replace(("from", "sender"), address_field("From", [author]), data)
 
+    def set_sender(self, sender: NamedAddress, data: bytes) -> bytes:
+        """Like `replace_author`, but replace only Sender."""
+        return self._replace(("sender",), address_field("Sender", [sender]), data)
+
+    def _replace(self, names: Collection[str], new: bytes, data: bytes) -> bytes:
         def replaced(fields: list[bytes]) -> list[bytes]:
-            kept = (x for x in fields if field_name(x) not in ("from", "sender"))
-            return [*kept, address_field("From", [author]) + b"\r\n"]
+            return [*(each for each in fields if field_name(each) not in names), new + b"\r\n"]
 
-        self.original_fields = replaced(self.original_fields)
-        return b"".join(replaced(self._fields)) + b"\r\n" + data[self.stored_bytes :]
+        self.original_fields, self._fields = replaced(self.original_fields), replaced(self._fields)
+        header = b"".join(self._fields) + b"\r\n"
+        body, self.stored_bytes = data[self.stored_bytes :], len(header)
+        return header + body
 
     def _end_field(self) -> None:
         name, _, value = bytes(self._field).partition(b":")

@@ -17,15 +17,18 @@ from penncloud.platform.scheduling.awaiting import next_or_none
 from penncloud.platform.stored import known_fields, without_unknown
 from penncloud.services.base.blobs import is_lost
 from penncloud.services.base.declarations import Bookmark, ExportedFile, LostContent, json_file
-from penncloud.services.base.rights import Read
+from penncloud.services.base.rights import Manage, Read
 from penncloud.services.formats.addresses import NamedAddress
 from penncloud.services.mail.imports.status_fields import own_fields
 from penncloud.services.mail.mailbox.cells import added_fields
+from penncloud.services.mail.mailbox.delegates import DELEGATE_ACTIONS, DELEGATES
 from penncloud.services.mail.mailbox.folders import SEPARATOR, Folder, unused_name
 from penncloud.services.mail.mailbox.mailbox import Mailbox, MailboxMessage
+from penncloud.services.mail.mailbox.withheld import WITHHELD, read_withheld
 from penncloud.services.mail.settings.legacy import exported_filter
 from penncloud.services.mail.settings.mail_settings import image_senders
 from penncloud.services.mail.settings.signatures import read_with_signatures
+from penncloud.services.mail.sharing.notes import all_notes
 from penncloud.services.mail.storage.bodies import Bodies, NoSuchMessage
 
 # What file systems refuse, and the names that make a directory part of another format of mail.
@@ -61,6 +64,21 @@ async def export_mailbox(
         read_from = partial(_mbox, mailbox, bodies, folder_id)
         content = (each async for each in read_from(0) if not isinstance(each, Bookmark))
         yield ExportedFile(f"{path}.mbox", content, read_from=read_from)
+
+
+async def export_teamwork(mailbox: Mailbox[Manage]) -> AsyncIterator[ExportedFile]:
+    """Yield the files with a mailbox's internal notes, delegates and withheld mail, if it has any."""
+    row = mailbox.row
+    notes = [{"message_id": id_, **known_fields(each)} async for id_, each in all_notes(mailbox)]
+    if notes:
+        yield json_file("notes.json", notes)
+    delegates = await row.get(DELEGATES)
+    if delegates is None:
+        return
+    found = {"delegates": delegates, "actions": await row.values(DELEGATE_ACTIONS)}
+    yield json_file("delegates.json", without_unknown(found))
+    for id_ in await row.keys(WITHHELD):
+        yield ExportedFile(f"withheld-{id_}.eml", read_withheld(row, id_))
 
 
 def _paths(folders: Iterable[Folder]) -> Mapping[str, str]:

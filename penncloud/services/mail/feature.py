@@ -52,7 +52,7 @@ from penncloud.services.mail.delivery.postponed_job import GroupDeliveryJob
 from penncloud.services.mail.dependents import Dependents
 from penncloud.services.mail.domain_reports.intake import ReportIntake
 from penncloud.services.mail.domain_reports.store import REPORT_EXPIRY, REPORT_ROWS, DomainReports
-from penncloud.services.mail.export import export_mailbox
+from penncloud.services.mail.export import export_mailbox, export_teamwork
 from penncloud.services.mail.imports.importer import Importer
 from penncloud.services.mail.imports.rows import IMPORT_ROWS
 from penncloud.services.mail.imports.rush import ImportLoad
@@ -86,6 +86,7 @@ from penncloud.services.mail.sending.sending import Sending
 from penncloud.services.mail.settings.access_rules import ACCESS_RULES
 from penncloud.services.mail.settings.mail_settings import SenderNames
 from penncloud.services.mail.settings.rules import Rules
+from penncloud.services.mail.sharing.delegation import ACCESS_RULE, DELEGATION, Delegation
 from penncloud.services.mail.sharing.shared_mailboxes import SharedMailboxes
 from penncloud.services.mail.sorting.sorter import Sorter
 from penncloud.services.mail.storage.bodies import BODY_ROWS, INTENT_ROWS, Bodies
@@ -103,9 +104,11 @@ class MailFeature(Feature):
     left_in_backup = (
         ("scheduled/ID", "the times of scheduled mail"),
         ("image-senders", "the senders whose images are shown"),
+        ("note/THREAD/ID", "the internal notes on conversations"),
+        ("withheld/ID", "the private mail that was withheld from delegates"),
         ("model", "what the spam filter has learned"),
     )
-    access_rules = (*ACCESS_RULES, *QUEUE_RULES)
+    access_rules = (*ACCESS_RULES, *QUEUE_RULES, ACCESS_RULE)
     kept_in_restore = (TRACE_ROW, REFUSED_ROW)
     rows = (
         MAILBOX_ROWS,
@@ -186,6 +189,7 @@ class MailFeature(Feature):
             drafts=self.drafts,
             notices=self.notices,
         )
+        self.delegation = Delegation(common, self.mailbox, self.scheduling)
         self.dependents = Dependents(
             common, self.aliases, self.disabled_users, self.scheduling, self.mailbox
         )
@@ -270,6 +274,7 @@ class MailFeature(Feature):
             GROUPING: jobs.group,
             SORTING: lambda owner: self.sorter(self.mailbox(owner)).run_job(),
             LATER: jobs.follow_time,
+            DELEGATION: self.delegation.run_job,
             COLLECTION: self.garbage_collector.run,
             REPORT_EXPIRY: self.reports.expire,
             TRACE_EXPIRY: self.trace.expire,
@@ -290,7 +295,7 @@ class MailFeature(Feature):
         mailbox = self.mailbox(user)
         if not await mailbox.row.is_in_use():
             return []
-        found = await self.rules.revocable(mailbox)
+        found = [*await self.rules.revocable(mailbox), *await self.delegation.revocable(user)]
         if await self.scheduling.count(user):
             found.append(pending_work(tr("Scheduled messages")))
         return found
@@ -302,6 +307,8 @@ class MailFeature(Feature):
         if not await mailbox.row.is_in_use():
             return {}
         ended = {}
+        if delegates := await self.delegation.revoke(user, kept):
+            ended["mail_delegates"] = delegates
         if PENDING_WORK_KEY not in kept:
             ended["scheduled_messages"] = await self.scheduling.revoke(user)
         ended["forwarding_addresses"] = await self.rules.end_forwarding(mailbox, kept)
@@ -309,11 +316,14 @@ class MailFeature(Feature):
 
     async def account_disabled(self, user: str) -> None:
         await self.scheduling.follow_disabling(user)
+        await self.delegation.end_all_of(user)
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         addresses = await self.addresses.sender_addresses(owner)
         recent = await self.suggestions.recent(owner)
         async for each in export_mailbox(self.mailbox(owner), self.bodies, addresses, recent):
+            yield each
+        async for each in export_teamwork(self.mailbox(owner)):
             yield each
 
     async def restore(self, saved: Self, restoration: Restoration) -> None:
@@ -359,14 +369,17 @@ class MailFeature(Feature):
             emptied = await emptied_groups(self._common.groups, owner)
             await self.aliases.hand_over(owner, new_owner, emptied)
             await self.disabled_users.replace_target(owner, new_owner)
+        await self.delegation.end_all_of(owner)
         # Deliveries that were in flight have either arrived by now, or go to the new owner.
         await self.mailbox(owner).row.close()
         await self._transfer(owner, new_owner).run()
+        await self.delegation.follow_transfer(new_owner)
 
     async def delete(self, owner: str) -> None:
         await self._group_delivery.hand_over(owner)
         if not is_guest(owner):
             await self.dependents.end(owner)
+            await self.delegation.end_all_of(owner)
         await self.aliases.replace_target(owner, [])
         await self.disabled_users.replace_target(owner, "")
         await self.old_system.unmark(owner)

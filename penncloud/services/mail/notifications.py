@@ -36,9 +36,15 @@ from penncloud.services.mail.sharing.shared_mailboxes import ListedMailbox, Shar
 
 OWN_MAIL: Final = Kind("mail", tr("New mail"), is_mailed=False)
 SHARED_MAIL: Final = Kind("shared_mail", tr("New mail in shared mailboxes"), is_mailed=False)
+TEAMWORK: Final = Kind("mail_teamwork", tr("Assigned conversations and delegated mailboxes"))
 # The newest messages of an inbox, of which the unread ones are notifications.
 MAX_NEW_MAILS: Final = 25
 _KEPT_BYTES: Final = 4 * 1024 * 1024
+
+
+def teamwork_key(owner: str, subject: str) -> str:
+    """Return the key of a `TEAMWORK` notification. These are stored, and end with access to the mailbox."""
+    return f"mail/{owner}/teamwork/{subject}"
 
 
 @frozen
@@ -49,7 +55,7 @@ class MailNotifications(Source):
     """
 
     name = "mail"
-    kinds = (OWN_MAIL, SHARED_MAIL)
+    kinds = (OWN_MAIL, SHARED_MAIL, TEAMWORK)
 
     _common: Common
     _shared: SharedMailboxes
@@ -64,9 +70,11 @@ class MailNotifications(Source):
         mailboxes = await self._mailboxes(user)
         wanted = [each for each in mailboxes if settings.level(_kind(each).name) != "off"]
         found = await gather(self._new(each) for each in wanted if _unread(each))
+        prefixes = tuple(teamwork_key(each.access.owner, "") for each in mailboxes)
+        teamwork = [each for each in stored if each.key.startswith(prefixes)]
         return SourceNotifications(
-            [each for some in found for each in some],
-            sum(map(_unread, wanted)),
+            [*(each for some in found for each in some), *teamwork],
+            sum(map(_unread, wanted)) + len(teamwork),
             [MAILBOX_ROWS.row(each.access.owner) for each in mailboxes],
             shown_count=sum(_unread(each) for each in mailboxes if not each.access.is_shared),
         )
@@ -129,7 +137,7 @@ def _notification(
     listed: ListedMailbox, message: MailboxMessage, sender: str, actor: str
 ) -> Notification:
     owner, entry, is_shared = listed.access.owner, message.entry, listed.access.is_shared
-    place = f"/mail/@{owner}" if is_shared else "/mail"
+    place = f"/mail/@{listed.access.name}" if is_shared else "/mail"
     notification = Notification(
         key=f"mail/{owner}/{message.uid}",
         kind=_kind(listed).name,

@@ -17,6 +17,7 @@ from penncloud.web.core.request import WebRequest
 from penncloud.web.mail import (
     _apps,
     _conversations_api,
+    _delegates,
     _delivery_api,
     _invitations,
     _lists,
@@ -27,6 +28,7 @@ from penncloud.web.mail import (
     _provider_logins,
     _rules_api,
     _skipped_mail,
+    _teamwork,
 )
 from penncloud.web.mail._actions import ActionPages
 from penncloud.web.mail._api import api
@@ -92,7 +94,7 @@ def mount(app: Application, context: WebContext) -> None:
     get(message)(following_moves(mailbox.message))
     get(f"{message}/html")(following_moves(mailbox.html))
     app.route(EMPTY_FRAME_ROUTE, access="open")(Frames(context).empty)
-    post(f"{message}/images")(mailbox.images)
+    post(f"{message}/images", is_for_delegates=False)(mailbox.images)
     get(f"{message}/raw")(following_moves(mailbox.raw))
 
     attachments = AttachmentPages(context)
@@ -110,9 +112,10 @@ def mount(app: Application, context: WebContext) -> None:
     _mount_settings(places, context)
     with context.gates.of("calendars"):
         _invitations.InvitationPages(context).mount(places)
-    LaterPages(context).mount(places)
-    SortingPages(context).mount(places)
-    ActionPages(context).mount(places)
+    _delegates.mount(app, context)
+    _teamwork.api.mount(app, context)
+    for pages in (LaterPages, SortingPages, ActionPages, _teamwork.TeamworkPages):
+        pages(context).mount(places)
     _mount_writing(places, context, mailbox)
     TemplatePages(context).mount(places)
     RecipientPages(context).mount(app)
@@ -160,8 +163,8 @@ def _mount_settings(places: MailboxRouter, context: WebContext) -> None:
     post("/settings/vacation")(settings.change_vacation)
     post("/settings/junk")(settings.change_junk_filter)
     organizing = OrganizingPages(context)
-    post("/settings/folders")(organizing.change_folder)
-    post("/settings/labels")(organizing.change_label)
+    post("/settings/folders", is_for_delegates=True)(organizing.change_folder)
+    post("/settings/labels", is_for_delegates=True)(organizing.change_label)
     rules = RulePages(context)
     post("/settings/forwarding", is_personal=True)(rules.change_forwarding)
     get("/settings/filter", is_for_readers=False)(rules.edit_filter)

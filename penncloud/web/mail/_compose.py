@@ -242,6 +242,9 @@ class ComposePages(MessagePages):
             request.setHeader(b"x-frame-options", b"SAMEORIGIN")
         request.setHeader(b"content-security-policy", policy.encode())
         senders = list(own or await local_addresses.sender_addresses(owner))
+        if place_of(request).access.delegate:
+            senders = await self._delegated_senders(request, senders)
+            draft.sender = draft.sender if draft.sender in senders else ""
         if draft.sender and draft.sender not in senders:
             senders.append(draft.sender)
         is_unlocked = problem or not draft.to or request.query.text("recipients", "") == "edit"
@@ -273,6 +276,11 @@ class ComposePages(MessagePages):
             max_bytes=max_attachment_bytes(self._context.cluster.max_message_bytes),
             **frame,
         )
+
+    async def _delegated_senders(self, request: WebRequest, owners: Sequence[str]) -> list[str]:
+        """Return those of the owner's addresses that a delegate may use."""
+        outbox, user = self._cloud.mail.outbox, request.login.name
+        return [each for each in owners if await outbox.delegating_owner(user, each)]
 
     async def windows(self, request: WebRequest) -> bytes:
         """Return the HTML that pages outside Mail need to show compose windows."""
@@ -489,10 +497,11 @@ class ComposePages(MessagePages):
         """Convert a draft from HTML to plain text or back, and remember the user's choice."""
         _, draft = await self._read(request)
         is_plain = bool(draft.html)
-        await change_settings(
-            self._editable(request),
-            lambda settings: msgspec.structs.replace(settings, writes_plain_text=is_plain),
-        )
+        if place_of(request).access.has_settings:
+            await change_settings(
+                self._editable(request),
+                lambda settings: msgspec.structs.replace(settings, writes_plain_text=is_plain),
+            )
         convert = plain_text.from_html if is_plain else plain_text.to_html
         text = draft.html or draft.text
         converted = await self._context.environment.run_in_thread(convert, text)

@@ -17,7 +17,7 @@ from penncloud.platform.i18n import tr, translate, trc
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.records import RowCache, valid_until
 from penncloud.services.base.rights import Manage
-from penncloud.services.formats.addresses import parse_address_list
+from penncloud.services.formats.addresses import NamedAddress, parse_address_list
 from penncloud.services.mail.addresses.local_addresses import claimed_local_sender
 from penncloud.services.mail.bulk_changes import select_view
 from penncloud.services.mail.conversations.lists import Conversation, NotGroupedYet
@@ -53,6 +53,7 @@ from penncloud.web.mail._printing import Printout, printed_messages
 from penncloud.web.mail._recipient_names import recipient_names
 from penncloud.web.mail._replies import offers_reply_to_all
 from penncloud.web.mail._senders import answering_owner
+from penncloud.web.mail._teamwork import teamwork_values
 from penncloud.web.mail._template_filters import shown_messages
 from penncloud.web.mail._thread_drafts import draft_url, latest_draft, message_to_answer
 from penncloud.web.mail._views import ViewPages
@@ -164,6 +165,7 @@ class MailboxPages(MessagePages):
             "has_reading_pane": frame["is_pane_on"] and list_id != DRAFTS,
             "folder": folder,
             "view_id": list_id,
+            "delegates": overview.delegates,
             "selection": selection,
             "total": page.total,
             "rows": _Rows(len(html), html, page.older, page.are_grouped),
@@ -285,6 +287,7 @@ class MailboxPages(MessagePages):
             later=[each for each in later if each in listed],
             to_answer=message_to_answer(parsed.message, [x for x in later if x in listed]),
             copies=copies,
+            teamwork=await teamwork_values(self._cloud, place.access, overview, thread),
             folders_by_id={each.folder.id: each.folder for each in overview.folders},
             unread=[each for each in thread if each.unread and each.folder == folder_id],
             max_expanded=MAX_EXPANDED,
@@ -330,6 +333,7 @@ class MailboxPages(MessagePages):
                 request.login.name,
                 [each for name in ("to", "cc", "bcc") for each in parsed.addresses[name]],
             ),
+            "actual_sender": _actual_sender(parsed),
             "reply_to": parsed.addresses["reply-to"],
             "headers": parsed.structure.headers,
             "offers_reply_to_all": offers_reply_to_all(
@@ -430,6 +434,14 @@ class MailboxPages(MessagePages):
             await request.send(first)
         await request.send_all(bodies.read(entry.id))
         return None
+
+
+def _actual_sender(parsed: ParsedMessage) -> list[NamedAddress]:
+    """Return who has sent a message on behalf of its author. Mailing lists name themselves in `Sender`."""
+    if parsed.structure.headers.raw("list-id"):
+        return []
+    authors = {each.address.lower() for each in parsed.addresses["from"]}
+    return [each for each in parsed.addresses["sender"][:1] if each.address.lower() not in authors]
 
 
 def _list_bytes(values: dict[str, Any]) -> int:

@@ -62,7 +62,7 @@ class MailFolderInfo(msgspec.Struct):
 
 
 class MailboxInfo(msgspec.Struct):
-    """A mailbox. `owner` is you, or one of your groups if the mailbox is `shared`."""
+    """A mailbox. If it is `shared`, `owner` is a group, or a user whose delegate you are."""
 
     owner: AccountKey
     address: str
@@ -128,7 +128,7 @@ class MessageMove(Body, frozen=True):
 
 @api.route("GET", "/mail/mailboxes")
 async def list_mailboxes(call: Call, paging: Paging) -> Page[MailboxInfo]:
-    """List your mailbox and those of your groups, with their folders."""
+    """List your mailbox and those that are shared with you, with their folders."""
     found = [_mailbox_info(call, each) for each in await call.cloud.mail.shared.all(call.user)]
     return paging.cut(found, lambda each: f"{each.shared:d}{each.owner}")
 

@@ -161,6 +161,10 @@ class Messages:
         except NoSuchEntry as error:
             raise MessageNotFound from error
 
+    async def parse(self, message: MailboxMessage, raw: bytes) -> ParsedMessage:
+        """Parse a message that is in no folder."""
+        return await self._environment.run_in_thread(_parse, message, raw)
+
     async def open(self, mailbox: Mailbox[Read], folder_id: str, uid: int) -> ParsedMessage:
         """Read and parse a message. Raises MessageNotFound."""
         message = await self.find(mailbox, folder_id, uid)
@@ -289,7 +293,7 @@ def _parse(message: MailboxMessage, raw: bytes) -> ParsedMessage:
 
 
 def _addresses(headers: Headers) -> dict[str, list[NamedAddress]]:
-    names = ("from", "reply-to", "to", "cc", "bcc")
+    names = ("from", "sender", "reply-to", "to", "cc", "bcc")
     return {name: headers.addresses(name, _MAX_ADDRESSES) for name in names}
 
 

@@ -24,6 +24,7 @@ from penncloud.services.mail.mailbox.labels import COLOURS, BadLabel, Label, fin
 from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
+from penncloud.web.mail._places import place_of
 from penncloud.web.mail._settings import SettingsPages, to_settings
 
 # How long a form waits for the deletion of a label. Maintenance does the rest.
@@ -106,6 +107,7 @@ class OrganizingPages(SettingsPages):
         return to_settings(request, section)
 
     async def _refuse(self, request: WebRequest, error: PennCloudError) -> bytes:
-        if request.form().text("answer", "") == "sidebar":
+        is_from_sidebar = request.form().text("answer", "") == "sidebar"
+        if is_from_sidebar or not place_of(request).access.has_settings:
             raise WebError(409, sentence(error)) from error
         return await self.show(request, sentence(error))

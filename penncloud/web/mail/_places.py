@@ -1,4 +1,4 @@
-"""Maps a request's URL to a mailbox: the user's at `/mail`, or a group's at `/mail/@GROUP`.
+"""Maps a request's URL to a mailbox: the user's at `/mail`, or a shared one at `/mail/@OWNER`.
 
 The live update topics `mail` and `mailbox:GROUP` report changes in these mailboxes. Each event, and the
 beginning of its cursor, has the `overview_stamp`. A page that shows a different stamp reloads its list.
@@ -15,9 +15,12 @@ from attrs import field, frozen
 
 from penncloud.services.base.rights import Edit, NotAllowed
 from penncloud.services.cloud import Cloud
+from penncloud.services.identity.accounts import find_unrevoked
 from penncloud.services.identity.group_changes import AccessStamp, read_group_state
 from penncloud.services.identity.logins.sessions import Session
+from penncloud.services.identity.rows import USER_ROWS
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS, OVERVIEW
+from penncloud.services.mail.mailbox.delegates import DELEGATES
 from penncloud.services.mail.mailbox.folders import INBOX
 from penncloud.services.mail.mailbox.mailbox import overview_stamp
 from penncloud.services.mail.mailbox.row import MailboxClosed
@@ -47,14 +50,14 @@ class MailboxLocation:
 
     @property
     def url(self) -> str:
-        return f"/mail/@{self.owner}" if self.is_shared else "/mail"
+        return f"/mail/@{self.access.name}" if self.is_shared else "/mail"
 
     def folder_path(self, folder_id: str) -> str:
         return folder_path(folder_id, self.url)
 
     def target(self, other: MailboxLocation, folder_id: str) -> str:
         """Return the form value that names a folder, in this or another mailbox, as the target of a move."""
-        return folder_id if other.owner == self.owner else f"{other.owner}/{folder_id}"
+        return folder_id if other.owner == self.owner else f"{other.access.name}/{folder_id}"
 
 
 def folder_path(folder_id: str, mail_url: str = "/mail") -> str:
@@ -86,6 +89,7 @@ class MailboxRouter:
         methods: Sequence[str] = ("GET",),
         is_for_readers: bool | None = None,
         is_personal: bool = False,
+        is_for_delegates: bool | None = None,
         errors: ErrorStatuses | None = None,
         **options: Any,
     ) -> Callable[[_Handler], None]:
@@ -93,7 +97,11 @@ class MailboxRouter:
 
         is_for_readers: by default, the readers of a group may use GET, and nothing else.
         is_personal: the mailboxes of groups do not have this route.
+        is_for_delegates: by default, they may use all routes except those below `/settings`.
         """
+        is_setting = (
+            path.startswith("/settings") if is_for_delegates is None else not is_for_delegates
+        )
         needs_editor = "GET" not in methods if is_for_readers is None else not is_for_readers
         statuses = {NoSuchMailbox: 404, MailboxClosed: 404, NotAllowed: 403, **(errors or {})}
         shared = self._context.cloud.mail.shared
@@ -102,6 +110,8 @@ class MailboxRouter:
             access = await shared.open(owner, user)
             if needs_editor:
                 access.require(Edit)
+            if is_setting:
+                access.require_settings()
             return access
 
         def register(handler: _Handler) -> None:
@@ -120,7 +130,7 @@ class MailboxRouter:
 
 @frozen
 class MailboxTopic:
-    """Lets a page subscribe to live updates of a group's mailbox, as `mailbox:GROUP`.
+    """Lets a page subscribe to live updates of a shared mailbox, as `mailbox:OWNER`.
 
     A stream without a current cursor begins with an event.
     """
@@ -129,10 +139,34 @@ class MailboxTopic:
 
     async def feed(self, session: Session, parameter: str) -> Feed | None:
         try:
-            await self._cloud.mail.shared.open(parameter, session.name)
+            access = await self._cloud.mail.shared.open(parameter, session.name)
         except NoSuchMailbox:
             return None
+        if access.group is None:
+            return _DelegatedFeed(access.owner, self._cloud.table, self._cloud.environment.now)
         return _MailboxFeed(parameter, self._cloud.table)
+
+
+@frozen
+class _DelegatedFeed:
+    """Produces a live update event whenever the mailbox of a delegating user changes."""
+
+    _owner: str
+    _table: Table = field(eq=False)
+    _now: Callable[[], float] = field(eq=False)
+
+    @property
+    def rows(self) -> Sequence[bytes]:
+        return MAILBOX_ROWS.row(self._owner), USER_ROWS.row(self._owner)
+
+    async def read(self, cursor: str, version: int) -> Batch:
+        folders = await _read_stamp(self._table, self._owner)
+        delegates = await MAILBOX_ROWS.open(self._table, self._owner).read(DELEGATES)
+        active = sum(each.until > self._now() for each in delegates.value or ())
+        account = await find_unrevoked(self._table, self._owner)
+        stamp = AccessStamp(f"{delegates.version} {active} {account and account.version}")
+        event = Event(folders, {"stamp": folders, "group": ""})
+        return Batch([] if event.cursor == cursor else [event], stamp=stamp)
 
 
 @frozen

@@ -96,7 +96,7 @@ async def set_spam_filter(call: Call, owner: Name, body: SpamFilterChange) -> Ju
 
 
 async def _editable(call: Call, owner: str) -> Mailbox[Edit]:
-    return (await open_mailbox(call, owner)).require(Edit)
+    return (await open_mailbox(call, owner)).require_settings()
 
 
 def _own(call: Call) -> Mailbox[Manage]:

@@ -66,7 +66,7 @@ class SettingsPages(MailPages):
         **values: Any,
     ) -> bytes:
         """Show the settings with one section open. After a problem, the sent form keeps its input."""
-        mailbox = self._editable(request)
+        mailbox = place_of(request).access.require_settings()
         settings, signatures = await read_with_signatures(mailbox)
         sections = _SHARED_SECTIONS if place_of(request).is_shared else _OWN_SECTIONS
         senders = await self._cloud.mail.addresses.local_sender_addresses(mailbox.name)
@@ -207,5 +207,7 @@ def _day(text: str) -> date | None:
 
 def to_settings(request: WebRequest, section: str = "") -> bytes:
     """Redirect to a section of the mail settings. After the `save` button, the page confirms the change."""
+    if not place_of(request).access.has_settings:
+        return see_other(request, place_of(request).url)
     query = "?saved=1" if request.form().text("save", "") else ""
     return see_other(request, f"{place_of(request).url}/settings{query}{section and '#'}{section}")

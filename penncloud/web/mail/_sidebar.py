@@ -40,6 +40,7 @@ class Sidebar(NamedTuple):
 
     address: str
     can_edit: bool
+    has_settings: bool
     groups: str
     standard: tuple[_Link, ...]
     own: tuple[_Link, ...]
@@ -73,7 +74,11 @@ def sidebar_of(
             standard[top] = []
         standard.get(top, own).append(link(place, each, folder_label(folder)))
     elsewhere = (
-        link(x.place, x.folders[0], owner if x.place.is_shared else translate(tr("My mail")))
+        link(
+            x.place,
+            x.folders[0],
+            x.place.access.name if x.place.is_shared else translate(tr("My mail")),
+        )
         for owner, x in shown.items()
         if owner != place.owner
     )
@@ -82,6 +87,7 @@ def sidebar_of(
     return Sidebar(
         address=address,
         can_edit=can_edit,
+        has_settings=place.access.has_settings,
         groups=" ".join(list(shown)[1:]),
         standard=tuple([each for tree in standard.values() for each in tree]),
         own=tuple(own),

@@ -59,7 +59,8 @@ ACCOUNT_SCOPE: Final = "account"
 GROUPS_SCOPE: Final = "groups"
 # Forwarding and filters outlast the token or password that has set them, so "mail" cannot change them.
 FORWARDING_SCOPE: Final = "forwarding"
-_FORWARDING_KINDS: Final = ("forwarding_addresses", "other_mail_accounts")  # of `Revocable`
+# The kinds of `Revocable` that it can add.
+_FORWARDING_KINDS: Final = ("forwarding_addresses", "other_mail_accounts", "mail_delegates")
 TOKENS_SCOPE: Final = "tokens"
 ADMIN_SCOPE: Final = "admin"
 MAX_TOKENS: Final = 100

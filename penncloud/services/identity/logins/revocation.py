@@ -67,6 +67,7 @@ _ENDED: Final[Mapping[str, str]] = {
     "scheduled_messages": trc("ended", "scheduled messages"),
     "other_mail_accounts": trc("ended", "other mail accounts"),
     "forwarding_addresses": trc("ended", "forwarding addresses"),
+    "mail_delegates": trc("ended", "mail delegates"),
     "application_logins": trc("ended", "logins to applications"),
     "push_devices": trc("ended", "push devices"),
     "moves": trc("ended", "moves from old systems"),

@@ -245,7 +245,7 @@ class Scheduling:
 
     async def _show_reply(self, mailbox: Mailbox[Manage], id_: str, plan: _Plan) -> None:
         """Tell a group's members about a waiting reply, as long as its author may send as the group."""
-        group = await self._outbox.addresses.sending_group(mailbox.name, plan.sender)
+        group = await self._outbox.shared_mailbox_for(mailbox.name, plan.sender)
         if not group:
             await self._mark_reply(plan.reply, is_set=False)
             return
@@ -279,6 +279,16 @@ class Scheduling:
 
     async def follow_disabling(self, user: str) -> None:
         await self._end_all(user, DISABLED)
+
+    async def follow_ended_delegation(self, user: str) -> None:
+        """Return to Drafts what a user has scheduled from addresses that they can no longer use."""
+        mailbox = self._mailbox(user)
+        for each in [x async for x in mailbox.row.scan(_PLANS) if x.value.end is None]:
+            try:
+                await self._sending.checked_sender(user, each.value.sender)
+            except InvalidMessage as error:
+                await self._end(mailbox, each.key, message_of(error))
+                await self._common.jobs.schedule(LATER, user)
 
     async def envelopes(self, user: str) -> list[tuple[str, tuple[str, ...], Bindings]]:
         """Return the id, the recipients and their bindings for each message that waits to be sent."""

@@ -16,23 +16,27 @@ from penncloud.services.base.rights import Edit
 from penncloud.services.identity.quotas import add_to_used
 from penncloud.services.mail.mailbox.cells import (
     MAILBOX_ROWS,
+    MAX_UID,
     Entry,
     ReferenceKind,
     Revision,
     add_message,
     change_counters,
+    counters_of,
 )
+from penncloud.services.mail.mailbox.delegates import DELEGATES
 from penncloud.services.mail.mailbox.folder_list import FolderList
 from penncloud.services.mail.mailbox.folders import DRAFTS, INBOX
 from penncloud.services.mail.mailbox.import_marks import IMPORTED, ImportedCopy, digest_of_flags
 from penncloud.services.mail.mailbox.labels import LabelList
-from penncloud.services.mail.mailbox.references import References
+from penncloud.services.mail.mailbox.references import RELEASED, References
 from penncloud.services.mail.mailbox.row import LATER, MailboxRow
 from penncloud.services.mail.mailbox.sorting_requests import request_sorting
 from penncloud.services.mail.mailbox.threads import Threads
+from penncloud.services.mail.mailbox.withheld import WithheldMessage, Withholding
 from penncloud.services.mail.message.mime import Structure
 from penncloud.services.mail.message.summary import Summary
-from penncloud.services.mail.storage.bodies import TOMBSTONES, MessageExpired
+from penncloud.services.mail.storage.bodies import TOMBSTONES, Bodies, MessageExpired
 from penncloud.store.table import Conflict, StorageFailed, SubOperation, Unavailable
 
 # Messages that are delivered or imported at once. One mutation may have 256 sub-operations.
@@ -109,11 +113,12 @@ class Additions:
     """
 
     def __init__(
-        self, row: MailboxRow[Edit], folder_list: FolderList, references: References
+        self, row: MailboxRow[Edit], folder_list: FolderList, references: References, bodies: Bodies
     ) -> None:
         self._row = row
         self._folder_list = folder_list
         self._references = references
+        self.withholding = Withholding(row, bodies)
         self.delivered = IdempotencyMarks(row.even_if_closed, DELIVERED, row.now)
 
     @retry_on_conflict
@@ -189,6 +194,23 @@ class Additions:
     async def _add(
         self, new_entries: Sequence[tuple[str, NewEntry]], marks: Sequence[SubOperation]
     ) -> Sequence[int]:
+        try:  # Most mailboxes have never had a delegate, and need no read for that.
+            return await self._add_or_withhold(new_entries, [*marks, DELEGATES.if_missing()], ())
+        except Conflict:
+            if not (delegates := await self._row.read(DELEGATES)):
+                raise
+        checked = [each.id for _, each in new_entries] if delegates.value else []
+        withheld = [each for each in checked if await self.withholding.is_private(each)]
+        return await self._add_or_withhold(
+            new_entries, [*marks, delegates.if_unchanged()], withheld
+        )
+
+    async def _add_or_withhold(
+        self,
+        new_entries: Sequence[tuple[str, NewEntry]],
+        marks: Sequence[SubOperation],
+        withheld: Sequence[str],
+    ) -> Sequence[int]:
         threads = await Threads.of(self._row, [each.summary for _, each in new_entries])
         waking = threads.wake(
             (folder_id, each.summary)
@@ -198,8 +220,12 @@ class Additions:
         operations = list(marks)
         flags: dict[str, list[frozenset[str]]] = {}
         for folder_id, each in new_entries:
-            operations += self.operations(folder_id, each, threads)
-            flags.setdefault(folder_id, []).append(each.flags)
+            added = flags.setdefault(folder_id, [])
+            if each.id in withheld:
+                operations += await self._withhold(folder_id, each, threads)
+            else:
+                operations += self.operations(folder_id, each, threads)
+                added.append(each.flags)
         is_filtered = any(each.is_filtered for _, each in new_entries)
         for folder_id, added in flags.items():
             operations += await self._folder_list.conditions(folder_id, outside_trash=is_filtered)
@@ -219,7 +245,23 @@ class Additions:
             if folder_id == INBOX and not each.is_delivery
         ]
         await request_sorting(self._row, unsorted)
+        for folder_id, each in new_entries:
+            if folder_id != DRAFTS:
+                await self._row.log_action("added", folder_id, [each.summary.subject])
         return uids
+
+    async def _withhold(
+        self, folder_id: str, new_entry: NewEntry, threads: Threads
+    ) -> list[SubOperation]:
+        """Like `operations`, but the UID stays unused, as if the message had been deleted at once."""
+        entry = self._entry(folder_id, new_entry, threads)
+        message = WithheldMessage(folder_id, sorted(new_entry.flags), entry)
+        return [
+            TOMBSTONES[entry.id].if_missing(),
+            counters_of(folder_id).last_uid.add(1, MAX_UID),
+            await self.withholding.store(message),
+            RELEASED[entry.id, entry.reference].mark(),
+        ]
 
     def operations(
         self, folder_id: str, new_entry: NewEntry, threads: Threads
@@ -228,6 +270,14 @@ class Additions:
 
         The first sum in their result is its UID.
         """
+        entry = self._entry(folder_id, new_entry, threads)
+        return [
+            TOMBSTONES[entry.id].if_missing(),
+            *add_message(folder_id, entry, new_entry.flags),
+            *threads.add(entry, new_entry.revision),
+        ]
+
+    def _entry(self, folder_id: str, new_entry: NewEntry, threads: Threads) -> Entry:
         summary, id_ = new_entry.summary, new_entry.id
         ancestors = threads.ancestors(summary)
         now = self._row.now()
@@ -258,11 +308,7 @@ class Additions:
             junk_reason=new_entry.junk_reason,
             delivered_to=new_entry.delivered_to.get(self._row.owner, ""),
         )
-        return [
-            TOMBSTONES[id_].if_missing(),
-            *add_message(folder_id, keep_unknown(new_entry.original, entry), new_entry.flags),
-            *threads.add(entry, new_entry.revision),
-        ]
+        return keep_unknown(new_entry.original, entry)
 
     async def check_not_expired(self, new_entries: Iterable[NewEntry]) -> None:
         """Raise MessageExpired if one of the messages has a tombstone."""

@@ -227,7 +227,7 @@ CONVERSATIONS: Final = _column(
     "folders/conversations", TEXT, "`off`: webmail lists single messages for the owner"
 )
 SHARED: Final = _columns(
-    "folders/shared/GROUP", MARK, "this group of the owner has or had a mailbox"
+    "folders/shared/GROUP", MARK, "this group or user shares or has shared a mailbox with the owner"
 )
 _COUNTERS: Final = (
     _columns("folders/FOLDER/last-uid", COUNTER, "UID of the newest message"),

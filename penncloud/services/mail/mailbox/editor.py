@@ -39,8 +39,9 @@ from penncloud.services.mail.mailbox.cells import (
     delete_message,
     message_size,
 )
+from penncloud.services.mail.mailbox.delegates import ActionKind
 from penncloud.services.mail.mailbox.folder_list import DELETED_FOLDERS, FolderList
-from penncloud.services.mail.mailbox.folders import INBOX, JUNK, purpose_of
+from penncloud.services.mail.mailbox.folders import DRAFTS, INBOX, JUNK, purpose_of
 from penncloud.services.mail.mailbox.former_places import forget_places, leave_place
 from penncloud.services.mail.mailbox.labels import LabelList
 from penncloud.services.mail.mailbox.marks import (
@@ -178,6 +179,8 @@ class Editor:
             if expected:
                 raise ReplacedMeanwhile from None
             raise
+        if folder_id == DRAFTS:
+            await self._log_loss("edited", folder_id, deleted.values())
         await self._references.release_deleted(deleted.values())
         return result.sums[0]
 
@@ -227,8 +230,9 @@ class Editor:
         changed: dict[int, frozenset[str]] = {}
         operations: list[SubOperation] = []
         replaced: list[frozenset[str]] = []
+        subjects: dict[ActionKind, list[str]] = {"read": [], "marked": []}
         for message in await self._row.select(MESSAGES.under(folder_id), uids):
-            uid, (old, _), modseq = message
+            uid, (old, entry), modseq = message
             if unchanged_since is not None and modseq > unchanged_since:
                 refused.append(uid)
                 continue
@@ -238,12 +242,15 @@ class Editor:
                 continue
             changed[uid] = new
             replaced.append(old)
+            subjects["read" if new - old == {SEEN} else "marked"].append(entry.subject)
             operations += change_message(folder_id, message, new)
         if not changed:
             return unchanged, refused
         operations += change_counters(folder_id, changed.values(), replaced)
         operations.append(_log(Change(folder_id, self._row.now(), list(changed), [], operation)))
         version = (await self._row.change(operations)).version
+        for kind, some in subjects.items():
+            await self._row.log_action(kind, folder_id, some)
         found = [*unchanged, *(MessageFlags(uid, new, version) for uid, new in changed.items())]
         return sorted(found, key=lambda each: each.uid), refused
 
@@ -342,6 +349,8 @@ class Editor:
             operations += change_counters(folder_id, removed=_flags(messages))
             operations.append(self._log_removal(folder_id, moved, operation, is_move=True))
         sums = (await self._row.change(operations)).sums
+        subjects = [each.subject for each in moved.values()]
+        await self._row.log_action("copied" if is_copy else "moved", target, subjects)
         if teaches:
             await self._row.jobs.report_change(TRAINING_JOB, self._row.owner)
         if target == INBOX and not is_undo:
@@ -375,7 +384,14 @@ class Editor:
         operations += add_to_used(-sum(entry.size for entry in deleted.values()))
         operations.append(self._log_removal(folder_id, deleted))
         await self._row.change(operations)
+        await self._log_loss("deleted", folder_id, deleted.values())
         return deleted
+
+    async def _log_loss(self, kind: ActionKind, folder_id: str, entries: Iterable[Entry]) -> None:
+        """Log the messages that a delegate has replaced or deleted, except for the saves of new drafts."""
+        if delegate := self._row.delegate:
+            lost = [x.subject for x in entries if folder_id != DRAFTS or x.filed < delegate.since]
+            await self._row.log_action(kind, folder_id, lost)
 
     async def delete_folder(self, folder_id: str) -> None:
         """Delete a folder with its messages, but not the folders in it. Raises NoSuchFolder, BadFolder."""

@@ -47,6 +47,7 @@ from penncloud.services.mail.mailbox.cells import (
     uid_at,
     wake_time,
 )
+from penncloud.services.mail.mailbox.delegates import DELEGATES, Delegate
 from penncloud.services.mail.mailbox.editor import Editor
 from penncloud.services.mail.mailbox.folder_list import FolderList
 from penncloud.services.mail.mailbox.folders import (
@@ -108,7 +109,8 @@ class FolderStatus:
 class Overview:
     """A mailbox's folders in creation order, and the owner's webmail display settings.
 
-    `groups` may have a mailbox for the owner, see `shared_mailboxes`. For `stamp`, see `overview_stamp`.
+    `groups` and users may share a mailbox with the owner, see `shared_mailboxes`. For `stamp`, see
+    `overview_stamp`. `delegates` includes expired ones until their job has run.
     With an `inbox_view`, `shown_overview` counts `unread_by_view` for the views that have mail of the inbox.
     """
 
@@ -120,6 +122,8 @@ class Overview:
     stamp: str = ""
     inbox_view: str = ""
     unread_by_view: Mapping[str, int] = field(factory=dict)
+    delegates: Sequence[Delegate] = ()
+    was_delegated: bool = False
 
     @property
     def inbox_unread(self) -> int:
@@ -231,7 +235,7 @@ class Mailbox(Generic[Checked]):
 
     @property
     def additions(self: Mailbox[Edit]) -> Additions:
-        return Additions(self.row, self.folder_list, self.references)
+        return Additions(self.row, self.folder_list, self.references, self.bodies)
 
     @property
     def folder_list(self: Mailbox[Edit]) -> FolderList:
@@ -287,6 +291,8 @@ class Mailbox(Generic[Checked]):
             groups=loaded.within(SHARED).keys(),
             labels=loaded[LABELS].value or (),
             stamp=overview_stamp(versions),
+            delegates=loaded[DELEGATES].value or (),
+            was_delegated=bool(loaded[DELEGATES]),
             inbox_view=loaded[INBOX_VIEW].value_or(""),
         )
 

@@ -8,7 +8,7 @@ created again.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Sequence
 from contextlib import suppress
 from itertools import groupby
 from typing import Final, Generic, TypeVar
@@ -28,6 +28,12 @@ from penncloud.services.mail.mailbox.cells import (
     INDEX_ROWS,
     MAILBOX_ROWS,
     added_uids,
+)
+from penncloud.services.mail.mailbox.delegates import (
+    DELEGATE_ACTIONS,
+    ActionKind,
+    Delegate,
+    DelegateAction,
 )
 from penncloud.services.mail.mailbox.folders import Folder, default_folders
 from penncloud.store.table import Conflict, MutationResult, SubOperation, Table
@@ -72,9 +78,18 @@ class MailboxRow(ReadOnlyRow, Generic[Checked]):
     """The row of one owner's mailbox. Writing needs the right `Edit`.
 
     `index` has what follows from the mailbox. Readers bring it up to date, too.
+    If a `delegate` has opened the mailbox, their changes are logged for the owner.
     """
 
-    def __init__(self, table: Table, environment: Environment, jobs: Jobs, owner: str) -> None:
+    def __init__(
+        self,
+        table: Table,
+        environment: Environment,
+        jobs: Jobs,
+        owner: str,
+        delegate: Delegate | None = None,
+    ) -> None:
+        self.delegate = delegate
         self.environment = environment
         self.now = environment.now
         self.owner = owner
@@ -137,6 +152,16 @@ class MailboxRow(ReadOnlyRow, Generic[Checked]):
         if any(uid % INDEXED_TOGETHER == 0 for uid in added_uids(operations, result)):
             await self.jobs.report_change(INDEXING, self.owner)
         return result
+
+    async def log_action(self, kind: ActionKind, folder_id: str, subjects: Collection[str]) -> None:
+        """Log what a delegate has done to the messages with these subjects. Others are not logged."""
+        if self.delegate is not None and subjects:
+            action = DelegateAction.of(self.now(), self.delegate.user, kind, folder_id, subjects)
+            with suppress(Conflict):  # The mailbox has been closed.
+                await self._row.mutate([_IF_OPEN, DELEGATE_ACTIONS.append(action)])
+
+    def opened_by(self, delegate: Delegate) -> MailboxRow[Checked]:
+        return MailboxRow(self.table, self.environment, self.jobs, self.owner, delegate)
 
     async def update(
         self: MailboxRow[Edit], column: Column[T], change: Callable[[T | None], T]

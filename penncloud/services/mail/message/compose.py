@@ -154,6 +154,7 @@ class OutgoingMessage:
     text: str
     date: float
     message_id: str
+    delegate: NamedAddress | None = None  # who has written it on behalf of `sender`
     cc: tuple[NamedAddress, ...] = ()
     bcc: tuple[NamedAddress, ...] = ()
     in_reply_to: str = ""
@@ -199,6 +200,8 @@ def headers(message: OutgoingMessage) -> list[bytes]:
         _line("Date", formatdate(message.date)),
         address_field("From", (message.sender,)),
     ]
+    if message.delegate:  # RFC 5322, 3.6.2
+        lines.append(address_field("Sender", (message.delegate,)))
     recipients = (("To", message.to), ("Cc", message.cc), ("Bcc", message.bcc))
     lines += [address_field(name, addresses) for name, addresses in recipients if addresses]
     lines += [_line("Message-ID", message.message_id), unstructured("Subject", message.subject)]

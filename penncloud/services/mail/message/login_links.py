@@ -24,6 +24,8 @@ MAX_CLEANED_BYTES: Final = 1024 * 1024
 REPLY_TAG: Final = "+via-cloud"
 
 _MARK: Final = ".private-link"
+_PROGRAM: Final = re.compile(r"(?i)(?:^|<)(?:postmaster|mailer-daemon)@")
+_FORWARD: Final = re.compile(r"(?i)\b(?:fwd?|wg|tr|rv|转发)\s*[:\uff1a]")
 _REPLY_FIELD: Final = re.compile(rb"(?is)(?:in-reply-to|references)[ \t]*:(.*)")
 # Mail clients break a long link anywhere, and quote each of its lines.
 _BREAK: Final = rb"(?:[\s>]|&gt;|<w?br ?/?>){0,12}+"
@@ -59,6 +61,23 @@ def _parameters() -> re.Pattern[bytes]:
 def mark_for(text: str) -> str:
     """Return the marker to put before the @ of the Message-ID if the text has a private link, or ""."""
     return _MARK if _parameters().search(text.encode(errors="replace")) else ""
+
+
+def has_mark(fields: str) -> bool:
+    """Return whether header fields name the Message-ID of a mail with a private link."""
+    return f"{_MARK}@" in fields.lower()
+
+
+def may_lack_mark(sender: str, subject: str) -> bool:
+    """Return whether a message may be system mail that has lost its mark, or a bounce or forward of it."""
+    return bool(_PROGRAM.search(sender) or _FORWARD.search(subject))
+
+
+def has_secrets(message: bytes) -> bool:
+    """Return whether a message, or its beginning, has a private link or names a mail with one."""
+    return (
+        has_mark(message.decode("latin-1")) or without_secrets(message, is_complete=True) != message
+    )
 
 
 def is_reply_to_link(fields: Iterable[bytes], recipients: Iterable[Address]) -> bool:

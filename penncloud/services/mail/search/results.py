@@ -109,7 +109,7 @@ class MailResults:
     def _result(
         self, access: MailboxAccess, message: MailboxMessage, people: Persons, query: SearchQuery
     ) -> Result:
-        entry, mailbox = message.entry, f"/mail/@{access.owner}" if access.is_shared else "/mail"
+        entry, mailbox = message.entry, f"/mail/@{access.name}" if access.is_shared else "/mail"
         url = f"{mailbox}/{message.folder}/{message.uid}"
         if message.folder == DRAFTS:
             url += f"?id={quote(entry.message_id)}"
@@ -118,7 +118,7 @@ class MailResults:
         if claimed_local_sender(entry, domains=self._common.cluster.domains):
             place = tr("Unverified sender: {sender}", sender=entry.sender)
         if access.is_shared:
-            place = Listed.of((place, access.owner), " · ")
+            place = Listed.of((place, access.name), " · ")
         title = entry.subject or tr("(no subject)")
         return Result(
             kind=MAIL.name,

@@ -74,7 +74,7 @@ class DelayedMail:
             return DISABLED
         addresses = self._outbox.addresses
         is_main = item.sender == addresses.renamed.address(item.user)
-        if not (is_main or await addresses.can_send_from(item.user, parse_address(item.sender))):
+        if not (is_main or await self._outbox.can_send_from(item.user, parse_address(item.sender))):
             return tr("you cannot send mail from {address}", address=item.sender)
         for each in item.lists:
             found = await addresses.resolve(parse_address(each))

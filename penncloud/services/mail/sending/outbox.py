@@ -29,7 +29,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Number, tr
 from penncloud.services.base.mail_causes import MailCause
-from penncloud.services.formats.addresses import Address, comparable, parse_address
+from penncloud.services.formats.addresses import Address, NamedAddress, comparable, parse_address
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.addresses.destinations import (
     Author,
@@ -48,6 +48,7 @@ from penncloud.services.mail.addresses.notice_causes import return_address
 from penncloud.services.mail.delivery.forwarding import ListFull, Origin, count_waiting
 from penncloud.services.mail.delivery.local_delivery import LocalDelivery, RecipientsLeft
 from penncloud.services.mail.mailbox.additions import NewEntry
+from penncloud.services.mail.mailbox.delegates import find_delegate
 from penncloud.services.mail.mailbox.references import mailbox_reference
 from penncloud.services.mail.mailbox.row import MailboxClosed
 from penncloud.services.mail.message.summary import HEAD_BYTES, Summary, summarize
@@ -158,6 +159,38 @@ class Outbox:
     def trace(self) -> MessageTrace:
         return self._local_delivery.trace
 
+    async def delegating_owner(self, user: str, sender: str) -> str:
+        """Return the user on whose behalf a delegate sends from this address, or "".
+
+        Only the owner's personal addresses count, not those of their groups and other accounts.
+        """
+        if not sender or sender.rpartition("@")[0].lower() == user:
+            return ""
+        address = parse_address(sender)
+        if not self.addresses.is_local(address):
+            return ""
+        found = await self.addresses.about(user).resolve(address, catches_all=False)
+        owner = found.only_recipient
+        if owner in ("", user) or found.groups or not found.recipients[0].is_used_by(owner):
+            return ""
+        if not await self.addresses.is_named_for(owner, address):
+            return ""
+        row = self._local_delivery.mailbox(owner).row
+        return owner if await find_delegate(row, owner, user, row.now()) else ""
+
+    async def named_address(self, user: str) -> NamedAddress:
+        return NamedAddress(await self._names.get(user), self.addresses.renamed.address(user))
+
+    async def can_send_from(self, user: str, address: Address) -> bool:
+        """Return whether a user can write mail from this address, also as a delegate."""
+        is_own = await self.addresses.can_send_from(user, address)
+        return is_own or bool(await self.delegating_owner(user, str(address)))
+
+    async def shared_mailbox_for(self, user: str, sender: str) -> str:
+        """Return the group or the delegating user whose mailbox keeps what is sent from an address, or ""."""
+        group = await self.addresses.sending_group(user, sender)
+        return group or await self.delegating_owner(user, sender)
+
     async def send(self, token: str, submission: Submission) -> bool:
         """Send a message. Return False if the user has sent a message with this token before.
 
@@ -233,7 +266,7 @@ class Outbox:
         With `keeps_copy`, a copy goes to the folder Sent.
         """
         addresses = self._complete(recipients)
-        group = await self.addresses.sending_group(user, sender)
+        group = await self.shared_mailbox_for(user, sender)
         await self._local_delivery.quotas.check(group or user)
         local: dict[Address, Destination] = {}
         external = addresses[:1]  # Another account's server gets all recipients in one item.
@@ -675,7 +708,7 @@ class SubmittedMessage:
     domains: int
     references: Sequence[str]
     keeps_copy: bool
-    group: str  # see `LocalAddresses.sending_group`
+    group: str  # see `Outbox.shared_mailbox_for`
     lists: tuple[str, ...]  # see `Item`
     old_targets: dict[str, str]
     is_finished: bool = field(default=False, init=False)
@@ -711,7 +744,7 @@ class SubmittedMessage:
             self.old_targets = {}
             self.group = ""
         if address != self.sender:
-            self.group = await self._outbox.addresses.sending_group(self.user, address)
+            self.group = await self._outbox.shared_mailbox_for(self.user, address)
 
     async def send(self, token: str, bcc: str = "") -> bool:
         """Send the complete message, see `Outbox.send` and `Submission`."""

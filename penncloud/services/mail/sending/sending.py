@@ -102,10 +102,12 @@ class Sending:
         """Return a message as its recipients get it, except for its Message-ID. Raises InvalidMessage."""
         sender = await self.checked_sender(user, sender)
         group = await self._addresses.sending_group(user, sender)
+        owner = await self._outbox.delegating_owner(user, sender)
         return evolve(
             message,
+            delegate=await self._outbox.named_address(user) if owner else None,
             html=await self._environment.run_in_thread(with_directions, message.html),
-            sender=NamedAddress(await self._names.get(group or user), sender),
+            sender=NamedAddress(await self._names.get(group or owner or user), sender),
             to=recipients.to,
             cc=recipients.cc,
         )
@@ -121,6 +123,6 @@ class Sending:
             raise InvalidMessage(
                 tr("“{address}” is not an email address: {error}", address=typed, error=error)
             ) from error
-        if not await self._addresses.can_send_from(user, address):
+        if not await self._outbox.can_send_from(user, address):
             raise ForeignSender(tr("you cannot send mail from {address}", address=typed))
         return str(address)

@@ -143,6 +143,7 @@ class MessageTransfer:
                 if await source.mailbox.flags_of(source.id, [known.uid]):
                     raise
                 continue
+            await source.mailbox.row.log_action("copied", "", [entry.subject])
             if uid is not None:
                 new_uids[known.uid] = uid
         return new_uids

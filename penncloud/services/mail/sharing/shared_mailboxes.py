@@ -1,10 +1,11 @@
-"""Opens a mailbox for its user, or for the members of its group.
+"""Opens a mailbox for its user and their delegates, or for the members of its group.
 
-Only the cell of the group gives access, and it is read at each request. So access ends with the membership.
+Only the cell of the group, or that of the delegates, gives access, and it is read at each request. So access
+ends with the membership or the delegation.
 
-The mailbox of each member names the group in a cell that is read together with the folders. It gives no
-right, and spares all other users a search for their groups. A mailbox that is switched off gets no more mail,
-and its members see it until it is empty.
+The mailbox of each member names the group or the delegating user in a cell that is read together with
+the folders. It gives no right, and spares all other users a search for their groups. A mailbox that is
+switched off gets no more mail, and its members see it until it is empty.
 
 The row is like that of a user, so delivery, search, quota and deletion need no case for it. Read marks are
 shared, so that a team sees what nobody has looked at. Who has sent or answered a message is a keyword, so
@@ -13,7 +14,7 @@ that it is copied and exported like all flags.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final, cast
 
@@ -24,13 +25,14 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import TaskPool, gather
 from penncloud.services.base.records import MARK
-from penncloud.services.base.rights import Edit, Level, Read, Right, check_right
+from penncloud.services.base.rights import Edit, Level, NotAllowed, Read, Right, check_right
 from penncloud.services.common import Common
-from penncloud.services.identity.accounts import NoSuchAccount
+from penncloud.services.identity.accounts import NoSuchAccount, is_valid_name
 from penncloud.services.identity.grants import member_right
 from penncloud.services.identity.groups import find_group
-from penncloud.services.identity.rows import Group
+from penncloud.services.identity.rows import USER_ROWS, Group
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS, SHARED
+from penncloud.services.mail.mailbox.delegates import DELEGATES, Delegate, find_delegate
 from penncloud.services.mail.mailbox.listings import shown_overview
 from penncloud.services.mail.mailbox.mailbox import Mailbox, OpenMailbox, Overview
 from penncloud.services.mail.mailbox.row import MailboxClosed
@@ -54,11 +56,17 @@ class NoSuchMailbox(PennCloudError):
 
 @frozen
 class MailboxAccess:
-    """A mailbox, and what a user may do in it. `group` is None for the user's own."""
+    """A mailbox, and what a user may do in it. `group` is None for the mailbox of a user."""
 
     mailbox: Mailbox[Read]
     user: str
     group: Group | None = None
+    _username: str = ""  # of a delegating owner
+
+    @property
+    def name(self) -> str:
+        """The owner's name in URLs and folder names. Unlike `owner`, it follows a rename."""
+        return self._username or self.owner
 
     @property
     def owner(self) -> str:
@@ -66,18 +74,44 @@ class MailboxAccess:
 
     @property
     def is_shared(self) -> bool:
-        return self.group is not None
+        return self.owner != self.user
+
+    @property
+    def delegate(self) -> Delegate | None:
+        """The user's grant, if this is the mailbox of another user."""
+        return self.mailbox.row.delegate
 
     @property
     def right(self) -> Right:
         """The user's access level. Only a user's own mailbox grants MANAGE (forwarding, subscriptions)."""
         if self.group is None:
-            return Right.MANAGE
+            return Right.EDIT if self.is_shared else Right.MANAGE
         return min(member_right(self.group, self.user), Right.EDIT)
 
     @property
     def can_edit(self) -> bool:
         return self.group is None or self.right >= Right.EDIT
+
+    @property
+    def has_settings(self) -> bool:
+        """Whether the user may see and change the mailbox's settings and filters."""
+        return self.can_edit and self.delegate is None
+
+    def require_settings(self) -> Mailbox[Edit]:
+        """Return the mailbox if the user `has_settings`, or raise NotAllowed."""
+        if self.delegate is not None:
+            raise NotAllowed(tr("a delegate cannot see or change settings and filters"))
+        return self.require(Edit)
+
+    async def editors(self) -> list[str]:
+        """Return all users who can answer mail in the mailbox."""
+        if group := self.group:
+            return [each for each in group.members if member_right(group, each) >= Right.EDIT]
+        row = self.mailbox.row
+        return [
+            self.owner,
+            *(x.user for x in await row.get(DELEGATES) or () if x.until > row.now()),
+        ]
 
     def require(self, level: type[Level]) -> Mailbox[Level]:
         """Return the mailbox if the user has the given access level to it, or raise NotAllowed.
@@ -114,12 +148,25 @@ class SharedMailboxes:
 
     async def open(self, owner: str, user: str) -> MailboxAccess:
         """Return a mailbox that the user may read. The user's own takes no read. Raises NoSuchMailbox."""
+        owner = self._common.renamed.key(owner)
         if user and owner == user:
             return self.own(user)
         group = await find_group(self._common.table, owner)
-        if group is None or not member_right(group, user) or not await self._has_or_had_one(group):
+        if group is None:
+            return await self._open_delegated(owner, user)
+        if not member_right(group, user) or not await self._has_or_had_one(group):
             raise NoSuchMailbox
         return MailboxAccess(self._mailbox(owner), user, group)
+
+    async def _open_delegated(self, owner: str, user: str) -> MailboxAccess:
+        if not is_valid_name(owner):
+            raise NoSuchMailbox
+        mailbox = self._mailbox(owner)
+        delegate = await find_delegate(mailbox.row, owner, user, mailbox.row.now())
+        if delegate is None:
+            raise NoSuchMailbox
+        opened = Mailbox(mailbox.row.opened_by(delegate), mailbox.bodies)
+        return MailboxAccess(opened, user, username=self._common.renamed.username(owner))
 
     async def check_owner(self, name: str) -> None:
         """Raise NoSuchAccount unless this is the name of a user, or of a group whose members see its mail."""
@@ -134,7 +181,7 @@ class SharedMailboxes:
             )
 
     async def all(self, user: str, *, only_inbox: bool = False) -> list[ListedMailbox]:
-        """Return the user's own mailbox, and then those of groups in the order of their names.
+        """Return the user's own mailbox, then those of groups, and then those of delegating users.
 
         `only_inbox`: see `Mailbox.inbox_overview`.
         """
@@ -145,18 +192,29 @@ class SharedMailboxes:
     async def of(
         self, user: str, own: Overview, *, only_inbox: bool = False
     ) -> list[ListedMailbox]:
-        """Return the mailboxes of a user's groups. `own` is the overview of the user's mailbox."""
+        """Return the mailboxes that others share with a user. `own` is the overview of the user's one."""
         groups = await self._common.groups.find_all(own.groups) if own.groups else []
         found = await gather(
             self._listed(each, user, only_inbox) for each in groups if user in each.members
         )
-        return [each for each in found if each is not None]
+        users = sorted(set(own.groups) - {each.name for each in groups})
+        delegated = await gather(self._listed_delegated(each, user, only_inbox) for each in users)
+        return [each for each in (*found, *delegated) if each is not None]
+
+    async def _listed_delegated(
+        self, owner: str, user: str, only_inbox: bool
+    ) -> ListedMailbox | None:
+        with suppress(NoSuchMailbox, MailboxClosed):
+            access = await self._open_delegated(owner, user)
+            overview = await shown_overview(access.mailbox, only_inbox=only_inbox)
+            return ListedMailbox(access, overview)
+        return None
 
     async def follow_push(self, user: str, *, has_push: bool) -> None:
         """Turn push notifications for new mail on or off for a user's mailboxes. Raises MailboxClosed."""
         for each in await self.all(user):
             # Other members of a group may have devices.
-            if has_push or not each.access.is_shared:
+            if not each.access.is_shared or (has_push and each.access.group):
                 await _set_has_push(self._mailbox(each.access.owner), has_push)
 
     async def _listed(self, group: Group, user: str, only_inbox: bool) -> ListedMailbox | None:
@@ -169,9 +227,17 @@ class SharedMailboxes:
             return None
         return ListedMailbox(MailboxAccess(mailbox, user, group), overview)
 
-    def watch_access(self, group: str, user: str, changed: Callable[[], None]) -> Subscription:
-        """Call `changed` after each later change of a group that can change the result of `open`."""
-        return self._common.group_watches.watch_user(user, [group], changed)
+    def watch_access(
+        self, access: MailboxAccess, changed: Callable[[], None]
+    ) -> Sequence[Subscription]:
+        """Call `changed` after each later change that can change the result of `open` for a shared mailbox.
+
+        When a delegation expires, its job changes the mailbox.
+        """
+        if access.group is not None:
+            return [self._common.group_watches.watch_user(access.user, [access.owner], changed)]
+        rows = access.mailbox.row, USER_ROWS.open(self._common.table, access.owner)
+        return [each.watch(lambda _: changed()) for each in rows]
 
     async def follow_group(self, name: str) -> None:
         """Add a group's mailbox to all members' lists when it is first switched on."""

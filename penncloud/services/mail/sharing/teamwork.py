@@ -1,4 +1,4 @@
-"""Records which member sends or answers each message in a group mailbox, and keeps one copy in Sent.
+"""Records which member sends or answers each message in a shared mailbox, and keeps one copy in Sent.
 
 The names of members are keywords of the messages, such as `$answered-by-ada`. So they are moved, copied,
 exported and reported to mail clients like all flags. Mail clients cannot set or remove them there,
@@ -17,6 +17,7 @@ from attrs import evolve
 from penncloud.services.base.rights import Edit
 from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.mailbox.cells import ANSWERED, FORWARDED, MessageFlags, ReferenceKind
+from penncloud.services.mail.mailbox.delegates import DELEGATES
 from penncloud.services.mail.mailbox.folders import SENT
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.mailbox.row import MailboxClosed
@@ -79,6 +80,9 @@ async def record_sent(mailbox: Mailbox[Edit], user: str, sent: NewEntry) -> None
         await mailbox.editor.change_flags(SENT, [saved.uid], author.union)
         await mailbox.references.release_unused("sent", sent.id)
     await mark_originals(mailbox, summary, user)
+    for each in await mailbox.row.get(DELEGATES) or ():
+        if each.user == user:
+            await mailbox.row.opened_by(each).log_action("sent", SENT, [summary.subject])
 
 
 async def mark_originals(mailbox: Mailbox[Edit], sent: Summary, member: str = "") -> None:

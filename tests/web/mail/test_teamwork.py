@@ -1,0 +1,68 @@
+"""The assignee and the internal notes of a conversation."""
+
+from urllib.parse import urlencode
+
+from penncloud.services.mail.sharing.notes import notes_on
+from tests.edits.open_form import OpenForm
+from tests.web.mail.delegation_case import BOX, INBOX, OUTSIDER, DelegationCase
+
+MESSAGE = f"{BOX}/folders/inbox/messages/1"
+
+
+class TeamworkTests(DelegationCase):
+    def setUp(self):
+        super().setUp()
+        self.grant()
+        self.mailbox = self.cloud.mail.mailbox("ann")
+        self.thread = self.wait(self.mailbox.get("inbox", 1)).entry.thread
+
+    def test_a_note_is_in_no_mail(self):
+        for _ in range(2):
+            self.bob.do("POST /mail/@ann/notes", thread=self.thread, text="<b>Pays late</b>")
+        self.assertEqual(self.ann.get("/mail/inbox/1").count("&lt;b&gt;Pays late"), 1)
+        for how in ("reply", "forward", "edit"):
+            path = f"/mail/@ann/inbox/1/{how}"
+            form = OpenForm(None, path, self.bob.get(path), "subject", "#compose")
+            fields = form.fields | {"to": OUTSIDER}
+            self.bob.do(f"POST {form.action} multipart {urlencode(fields, doseq=True)}")
+        mail = [
+            self.sent_outside(),
+            self.bob.ask(f"IMAP SELECT {INBOX} ; FETCH 1 BODY[]").body,
+            self.bob.get("/mail/@ann/inbox/1?view=print"),
+        ]
+        self.assertEqual([("When?" in x, "Pays" in x) for x in mail], [(True, False)] * 3)
+
+    def test_the_author_and_the_owner_delete_a_note(self):
+        ids = [
+            x.do(f"POST {MESSAGE}/notes", {"text": "a"}).json["id"] for x in (self.ann, self.bob)
+        ]
+        self.assertEqual(self.bob.ask(f"DELETE {MESSAGE}/notes/{ids[0]}").status, 403)
+        for each in ids:
+            self.ann.do(f"DELETE {MESSAGE}/notes/{each}")
+        self.assertEqual(self.ann.do(f"GET {MESSAGE}/teamwork").json["notes"], [])
+
+    def test_notes_follow_a_move_and_end_with_the_conversation(self):
+        self.ann.do(f"POST {MESSAGE}/move", {"folder": "trash"})
+        self.bob.do("POST /mail/@ann/notes", thread=self.thread, message="inbox/1", text="Later")
+        self.revoke()
+        self.assertIn("Later", self.ann.get("/mail/trash/1"))
+        self.ann.do("POST /mail/trash/delete", uid=1, confirmed=1)
+        self.servers.clock.advance(600)
+        self.world.settle()
+        self.assertEqual(self.wait(notes_on(self.mailbox, self.thread)), [])
+
+    def test_an_assignment_is_a_label_and_notifies(self):
+        self.ann.do("POST /mail/assign", thread=self.thread, user="bob")
+        self.assertIn("ann assigned a conversation to you", self.notifications(self.bob))
+        self.assertIn("Budget", self.bob.get("/mail/@ann/search?q=label:@bob"))
+        self.assertIn("assigned-to-bob", self.bob.ask(f"IMAP SELECT {INBOX} ; FETCH 1 FLAGS").body)
+        self.assertEqual(
+            self.bob.do(f"PUT {MESSAGE}/assignee", {"user": "ann"}).json["assignee"], "ann"
+        )
+        self.assertNotIn("ann assigned a conversation to you", self.notifications(self.bob))
+        self.assertIsNone(self.bob.do(f"PUT {MESSAGE}/assignee", {"user": None}).json["assignee"])
+        self.assertEqual(self.bob.ask(f'PUT {MESSAGE}/assignee {{"user": "ken"}}').status, 409)
+
+    def test_a_personal_mailbox_has_no_panel(self):
+        self.assertIn('id="teamwork"', self.ann.get("/mail/inbox/1"))
+        self.assertNotIn('id="teamwork"', self.ken.get("/mail/sent/1"))
