@@ -7,7 +7,7 @@ from datetime import UTC, tzinfo
 from typing import Final, NamedTuple, Protocol
 
 from penncloud.services.calendars.ical.components import Component
-from penncloud.services.calendars.ical.fields import answers_of
+from penncloud.services.calendars.ical.fields import answers_of, written_address
 from penncloud.services.calendars.view import (
     BOOKING_PREFIX,
     INVITED,
@@ -18,6 +18,7 @@ from penncloud.services.calendars.view import (
     Item,
     ShownOccurrence,
 )
+from penncloud.services.formats.addresses import comparable
 
 # A parameter of the owner's ATTENDEE line: the invitation has come only through a group or a list.
 UNNAMED: Final = "X-PENNCLOUD-UNNAMED"
@@ -76,9 +77,19 @@ async def personal_busy_events(
                 continue
             if each.item.uid.startswith(BOOKING_PREFIX):
                 is_for_room = is_for_room or await bookings.room_bookings(view.owner)
-                if is_for_room(each.item):
+                if is_for_room(each.item) and not _is_alone(each.occurrence.component, addresses):
                     continue
             yield view, each, kind
+
+
+def _is_alone(event: Component, addresses: Collection[str]) -> bool:
+    """Return whether only one person attends. A host who books the own instrument has no other copy."""
+    people = (
+        x
+        for x in event.all("ATTENDEE")
+        if x.parameter("CUTYPE").upper() not in ("ROOM", "RESOURCE")
+    )
+    return all(comparable(written_address(each)) in addresses for each in people)
 
 
 def _personal_kind(

@@ -101,6 +101,7 @@ class SubjectTests(BookingCase):
         for user, hour in (("bob", 9), ("ada", 10)):
             await self.book_as(user, microscope, hour)
         self.assertEqual(await self.hours(await self.page("bob")), [10, 11, 12])
+        self.assertEqual(await self.hours(await self.page("ada")), [9, 11, 12])
 
     async def test_the_setting_decides_also_for_earlier_bookings(self):
         office, training = await self.page(), await self.page(room="microscope")

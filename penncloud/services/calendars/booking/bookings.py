@@ -345,16 +345,17 @@ class Bookings(ReplyListener, SlotGuard):
         """Return a person's bookings at a page that are not over, under any spelling of the address."""
         addresses = self._feature.scheduling.addresses
         user = (await addresses.route(address, name_of(page.host))).user
-        identity = await find_identity(self._common.table, user) if user else UNKNOWN
+        of_user = set()
+        if user:
+            identity = await find_identity(self._common.table, user)
+            records = self._row(page.owner).scan(BOOKINGS)
+            of_user = {each.value.uid async for each in records if each.value.user == identity}
         found = {}
         for each in await self._slots.coming(page):
             content = each.item.content
             guests = attendees(content.main).keys() - {organizer_of(content)}
-            if identity:
-                record = await self._visits.find(page.owner, each.item.uid)
-                guests |= {address} if record and record[1].user == identity else set()
-            if mailbox_of(address) in map(mailbox_of, guests):
-                found[each.item.uid] = each
+            if content.uid in of_user or mailbox_of(address) in map(mailbox_of, guests):
+                found[content.uid] = each
         return list(found.values())
 
     async def _add_news(

@@ -106,7 +106,8 @@ class BookingPages:
         """
         view = await self._chosen(user, calendar)
         settings = BOOKING_FIELDS.create(values)
-        await self._check(settings)
+        check_bookable(settings)
+        await self._check_finalized(settings)
         await self._check_room(settings.room)
         page = BookingPage(
             id=self._common.environment.entropy(8).hex(),
@@ -142,16 +143,16 @@ class BookingPages:
             raise BadBookingPage(tr("choose a calendar of {owner}", owner=account_name(page.owner)))
         await self._check_room(values.get("room", ""))
 
-        settings = BOOKING_FIELDS.merge(values, page.settings, base)
-        await self._check(settings)
+        edited = BOOKING_FIELDS.merge(values, page.settings, base)
+        await self._check_finalized(edited)
 
         def merge(old: BookingPage) -> BookingPage:
-            if old.settings != page.settings:
-                raise Conflict(0, None)
+            settings = BOOKING_FIELDS.merge(values, old.settings, base)
+            check_bookable(settings)
             chosen = base.merge({"calendar": view.collection.id}, {"calendar": old.calendar})
             return replace(old, settings=settings, **chosen)
 
-        if settings.reminder_hours != page.settings.reminder_hours:
+        if edited.reminder_hours != page.settings.reminder_hours:
             await self._common.jobs.expect_change(MAINTENANCE, page.owner)
         return await self._change(page, merge) or page
 
@@ -325,8 +326,7 @@ class BookingPages:
     async def _find_room(self, name: str) -> Room | None:
         return next((each for each in await self._rooms.all() if each.name == name), None)
 
-    async def _check(self, settings: BookingSettings) -> None:
-        check_bookable(settings)
+    async def _check_finalized(self, settings: BookingSettings) -> None:
         if has_new_rules(settings):
             await self._common.migrations.require_finalized(NEW_FORMATS)
 
