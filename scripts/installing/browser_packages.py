@@ -20,7 +20,7 @@ WORD_FONTS = [
 ]
 
 # The npm packages dictionary-NAME, which static/js/word/spelling/languages.js chooses from.
-DICTIONARIES = ("de", "de-ch", "en", "en-gb", "es", "fr")
+DICTIONARIES = ("de", "en", "en-gb", "es", "fr")
 
 # For each folder of static/vendor/, its npm package, and where each file is in that package.
 # `license` in pyproject.toml and docs/decisions/dependencies.md name their licenses.

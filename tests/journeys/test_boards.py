@@ -68,7 +68,10 @@ class BoardJourney(CalendarCase):
     @second_tier
     def test_cards_move_by_touch_and_a_swipe_scrolls(self):
         viewport = {"width": PHONE[0], "height": PHONE[1]}
-        visitor = self.new_user("ben.board", viewport=viewport, has_touch=True, is_mobile=True)
+        owner = self.new_user("ben.board")
+        visitor = self.new_visitor("phone", viewport=viewport, has_touch=True, is_mobile=True)
+        visitor.context.add_cookies(owner.context.cookies())
+        visitor.page.goto(owner.page.url)
         page = self.open_board(visitor)
         session = page.context.new_cdp_session(page)
 

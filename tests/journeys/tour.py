@@ -99,6 +99,7 @@ AREAS: Final = {
         ),
         Stop(_AGENDA),
         Stop("/tasks"),
+        Stop("/tasks?list=default&board=1"),
         *_pages("/calendar", "new add import rooms subscriptions preferences booking booking-page"),
         Stop(_AGENDA, links=('a[href*="/events/"]:has-text("Grant planning")',)),
         Stop(_AGENDA, links=('#calendars a[href$="/settings"]',)),

@@ -95,6 +95,8 @@ PAGES = [
     does("GET /share", USERS),
     does("POST /meetings/room", USERS),
     does("GET /account/(phone|old-mail)", USERS),
+    changes('POST /file/word/dictionary {"word": "qPCR", "is_listed": true}', HOLD),
+    does("GET /file/word/dictionary", WITH_GUEST),
     changes("POST /account/checklists/hide checklist=user", HOLD),
     changes(
         "POST /account/old-mail multipart file=Subject:+Old%0AFrom:+a@b.test%0A%0A$fresh", HOLD

@@ -13,6 +13,15 @@ const LANGUAGE_OF_WORD = new Map(Object.entries(COMMON_WORDS).flatMap(([language
 const MIN_VOTES = 3;
 const AMERICAN_REGIONS = ["", "us", "ph", "pr"];
 
+/**
+ * Return the two files of a dictionary. Swiss German is German with "ss" for "ß".
+ * @param {string} name @param {(folder: string) => Promise<string[]>} read returns the affixes and the words in a folder of dictionaries/
+ */
+export async function filesOf(name, read) {
+  const [affixes, words] = await read(name === "de-ch" ? "de" : name);
+  return [affixes, name === "de-ch" ? words.replaceAll("ß", "ss") : words];
+}
+
 /** Count the common words of a text. @param {string} text @returns {Votes} */
 export function votesOf(text) {
   /** @type {Votes} */
@@ -33,7 +42,7 @@ export function winnerOf(votes) {
 }
 
 /**
- * Return the folders in vendor/spelling/dictionaries/ for a text. A word is correct if one of them has it.
+ * Return the names of the dictionaries for a text. A word is correct if one of them has it.
  *
  * Many files are tagged with the language of their author's computer, so the `detected` language wins. But only four languages can be
  * detected, so a text that is tagged with another one is not checked.

@@ -2,7 +2,7 @@
 
 import { Drafts } from "../../core/drafts.js";
 import { region, tr } from "../../core/i18n.js";
-import { onContextMenu, openMenu } from "../../core/menu.js";
+import { openMenu } from "../../core/menu.js";
 import { showNotice } from "../../core/notice.js";
 import { isEditable, partOf } from "../editor/context.js";
 import { Marks } from "./marks.js";
@@ -10,6 +10,7 @@ import { PersonalDictionary } from "./personal-dictionary.js";
 
 /** @typedef {import("./marks.js").Mark} Mark */
 
+const FINGER_PX = 16;
 /** @type {Drafts<boolean>} */
 const isOff = new Drafts("word-spelling-off");
 
@@ -80,16 +81,35 @@ export class Spelling {
 
   /** @param {import("../editor/context.js").Context} context */
   #connectContextMenu({ scroller, signal }) {
-    /** @type {PointerEvent | null} */
+    /** @type {{ isDown: boolean, isTouch: boolean, closesMenu: boolean } | null} The latest press, until a key is used. */
     let press = null;
-    scroller.addEventListener("pointerdown", (event) => (press = event), { signal, capture: true });
-    addEventListener("keydown", () => (press = null), { signal, capture: true });
-    onContextMenu(".word-editor", () => {
-      const mark = press ? this.#marks.atPoint(press.clientX, press.clientY) : this.#marks.atCursor();
-      if (mark) {
-        this.#showSuggestions(mark, press ? new DOMRect(press.clientX, press.clientY) : selectionBox());
+    const options = { signal, capture: true };
+    addEventListener("pointerdown", ({ pointerType }) => {
+      press = { isDown: true, isTouch: pointerType === "touch", closesMenu: this.#menu.matches(":popover-open") };
+    }, options);
+    addEventListener("pointerup", () => press && (press.isDown = false), options);
+    addEventListener("keydown", () => (press = null), options);
+    scroller.addEventListener("contextmenu", (event) => {
+      const mark = press ? this.#marks.atPoint(event.clientX, event.clientY) : this.#marks.atCursor();
+      if (!mark || press?.isTouch || (press && event.shiftKey)) {
+        return;
       }
-    });
+      event.preventDefault();
+      const box = press ? new DOMRect(event.clientX, event.clientY) : selectionBox();
+      const show = () => setTimeout(() => this.#showSuggestions(mark, box));
+      if (press?.isDown) {
+        addEventListener("pointerup", show, { ...options, once: true }); // The release would close the menu.
+      } else {
+        show();
+      }
+    }, options);
+    // A tap shows the suggestions, and a second one only places the cursor.
+    scroller.addEventListener("click", ({ clientX, clientY }) => {
+      const mark = press?.isTouch && !press.closesMenu && this.#marks.atPoint(clientX, clientY);
+      if (mark) {
+        this.#showSuggestions(mark, new DOMRect(clientX, clientY, 0, FINGER_PX));
+      }
+    }, { signal });
   }
 
   #toggle() {

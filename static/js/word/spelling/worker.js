@@ -1,5 +1,6 @@
 // Entry script of the Web Worker that runs Hunspell. The page talks to it through `checker.js`.
 
+import { filesOf } from "./languages.js";
 import { Proofreader } from "./proofreader.js";
 
 /** @param {string} path */
@@ -11,11 +12,12 @@ async function download(path) {
   return response.text();
 }
 
+/** @param {string} folder */
+const downloadFolder = (folder) => Promise.all([download(`${folder}/affixes.txt`), download(`${folder}/words.txt`)]);
+
 const proofreader = new Proofreader(async (name) => {
-  const [hunspell, affixes, words] = await Promise.all([
-    import("../../../vendor/spelling/dist/Hunspell.js"), download(`${name}/affixes.txt`), download(`${name}/words.txt`),
-  ]);
-  return hunspell.createHunspellFromStrings(affixes, words);
+  const [hunspell, files] = await Promise.all([import("../../../vendor/spelling/dist/Hunspell.js"), filesOf(name, downloadFolder)]);
+  return hunspell.createHunspellFromStrings(...files);
 });
 
 addEventListener("message", async ({ data: { changes, mistake } }) => {
