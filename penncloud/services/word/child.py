@@ -33,7 +33,7 @@ def answer(message: bytes) -> bytes:
         if request.action == "inspect":
             response = inspect(Package(new))
         elif request.action == "compare":
-            response = _compare(old, new, request.deleted_letters)
+            response = _compare(old, new, request)
         else:
             cleaned = without_leftovers(Package(new))
             response = Response()
@@ -48,7 +48,7 @@ def answer(message: bytes) -> bytes:
     return encoded + b"\n" + cleaned if cleaned else encoded
 
 
-def _compare(old_file: bytes, new_file: bytes, deleted_letters: int | None) -> Response:
+def _compare(old_file: bytes, new_file: bytes, request: Request) -> Response:
     """Compare two files. Raises an error only if the new file is invalid, so that the save is refused."""
     new = Contents(Package(new_file))
     try:
@@ -56,7 +56,7 @@ def _compare(old_file: bytes, new_file: bytes, deleted_letters: int | None) -> R
     except Exception as error:  # noqa: BLE001 - libraries raise anything for damaged files
         return replace(UNCHECKED, cause=_describe(error))
     check_changed_parts(old.package, new.package)
-    return Response(losses=compare(old, new, deleted_letters))
+    return Response(losses=compare(old, new, request.deleted_letters, request.restored_characters))
 
 
 def _describe(error: Exception) -> str:

@@ -9,6 +9,7 @@ diff of the `contents`:
 3. The user has deleted a visible item, such as a picture, if nothing else has changed: only edits are saved.
 4. No edit changes a style, or deletes one, a list definition, or a part that belongs to no item.
 5. No edit changes the text of a content control that is linked to data.
+6. No edit adds to somebody's tracked changes, see `authorship`.
 
 In the files, lost text looks exactly like deleted text. So the tab counts the letters and digits that edits
 have taken off its pages, and the new file must not lack more. Lost formatting is not found;
@@ -25,6 +26,7 @@ from typing import Final
 
 from rapidfuzz.distance import Levenshtein, Postfix, Prefix
 
+from penncloud.services.word.authorship import count_misattributed
 from penncloud.services.word.contents import Contents, Item, Token, text_of
 from penncloud.services.word.package import Package, is_xml
 from penncloud.services.word.protocol import LossKind
@@ -45,7 +47,7 @@ def check_changed_parts(old: Package, new: Package) -> None:
 
 
 def compare(
-    old: Contents, new: Contents, deleted_letters: int | None = None
+    old: Contents, new: Contents, deleted_letters: int | None = None, restored_characters: int = 0
 ) -> dict[LossKind, int]:
     """Return how much content of each kind the new file has lost. Text needs `deleted_letters`."""
     missing = Counter(old.items()) - Counter(new.items())
@@ -57,6 +59,7 @@ def compare(
     losses["control"] += _count_replaced_bound_texts(old, new)
     if deleted_letters is not None:
         losses["text"] = max(_count_missing_letters(old, new) - deleted_letters, 0)
+    losses["authorship"] = max(count_misattributed(old, new) - restored_characters, 0)
     losses["part"] = _count_lost_parts(old, new)
     losses["style"] = len(old.definitions - new.definitions)
     return {kind: count for kind, count in losses.items() if count}
@@ -177,8 +180,11 @@ def _count_lost_comments(
 
 def _count_replaced_bound_texts(old: Contents, new: Contents) -> int:
     """Count the texts that the editor has replaced with the data to which they are linked."""
-    texts = old.bound_texts.items()
-    return sum(new.bound_texts.get(control_id, text) != text for control_id, text in texts if text)
+    return sum(
+        len(texts - new.bound_texts[key] - {""})
+        for key, texts in old.bound_texts.items()
+        if key in new.bound_texts and new.bound_texts[key] - texts
+    )
 
 
 def _count_lost_parts(old: Contents, new: Contents) -> int:

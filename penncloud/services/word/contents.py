@@ -51,7 +51,7 @@ class Contents:
     linked_parts: the parts to which relationships lead. Word ignores the others.
     definitions: the ids of the styles and lists, with the formatting of each style.
     comments: the author and the text of each comment, by its id.
-    bound_texts: the text of each content control that is linked to data, by its id.
+    bound_texts: the texts of the content controls that are linked to data, by their id or else their link.
     item_parts: the parts that belong to items, such as the file of a picture.
     """
 
@@ -65,7 +65,7 @@ class Contents:
             attribute(each, "id"): (attribute(each, "author"), text_of(each))
             for each in package.tree_of("comments").iterfind("comment")
         }
-        self.bound_texts: dict[str, str] = {}
+        self.bound_texts: dict[str, set[str]] = {}
         self.item_parts = set(package.related(package.main, "comments", "footnotes", "endnotes"))
         self._tokens: list[Token] = []
         self._text: list[str] = []
@@ -128,9 +128,10 @@ class Contents:
         ):
             return Item("field")
         if tag == "sdt":
-            control_id = attribute(element.find("sdtPr/id"), "val")
-            if control_id and element.find("sdtPr/dataBinding") is not None:
-                self.bound_texts[control_id] = text_of(element)
+            binding = element.find("sdtPr/dataBinding")
+            if binding is not None:
+                key = attribute(element.find("sdtPr/id"), "val") or attribute(binding, "xpath")
+                self.bound_texts.setdefault(key, set()).add(text_of(element))
             return Item("control")
         return Item("link") if tag == "hyperlink" else None
 

@@ -188,6 +188,11 @@ def _loss(kind: LossKind, count: int) -> str:
             "{count} characters of text are missing.",
             count,
         ),
+        "authorship": trn(
+            "{count} character is wrongly marked as somebody’s tracked change.",
+            "{count} characters are wrongly marked as somebody’s tracked change.",
+            count,
+        ),
         "part": trn(
             "{count} part of the file is missing.", "{count} parts of the file are missing.", count
         ),

@@ -40,7 +40,7 @@ ItemKind = Literal[
     "tracked_change",
     "header",
 ]
-LossKind = Literal[ItemKind, "text", "part", "style", "unchecked"]
+LossKind = Literal[ItemKind, "text", "authorship", "part", "style", "unchecked"]
 NoticeKind = Literal[
     "tracked_change",
     "comment",
@@ -69,6 +69,7 @@ class Request(Struct):
     action: Literal["inspect", "compare", "clean"]
     old_bytes: int = 0  # The old file precedes the new one.
     deleted_letters: int | None = None  # see `comparison`
+    restored_characters: int = 0  # see `authorship`
 
 
 class Comment(Struct, frozen=True):

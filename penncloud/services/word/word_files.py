@@ -58,7 +58,12 @@ class WordFiles:
         return cleaned or content
 
     async def compare(
-        self, client: str, old: bytes, new: bytes, deleted_letters: int | None = None
+        self,
+        client: str,
+        old: bytes,
+        new: bytes,
+        deleted_letters: int | None = None,
+        restored_characters: int = 0,
     ) -> list[Loss]:
         """Return what a save has lost, see `comparison`. Raises CannotOpen only because of `new`.
 
@@ -67,7 +72,7 @@ class WordFiles:
         check_size(len(new))
         if old and len(old) <= MAX_FILE_BYTES:
             with suppress(CannotRender):  # Together, they need too much time or memory.
-                request = Request("compare", len(old), deleted_letters)
+                request = Request("compare", len(old), deleted_letters, restored_characters)
                 response, _ = await self._exchange(client, request, old, new)
                 return losses_of(response)
         await self._inspect(client, new)

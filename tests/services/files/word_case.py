@@ -38,7 +38,7 @@ class FakeWordFiles:
         await self.inspect(client, content)
         return content.replace(b" leftover", b"")
 
-    async def compare(self, client, old, new, deleted_letters):
+    async def compare(self, client, old, new, deleted_letters, restored_characters):
         if self.is_overloaded:
             return [Loss("unchecked", 1, "The document could not be compared.")]
         is_lost = b"picture" in old and b"picture" not in new

@@ -41,7 +41,16 @@ def run(text):
 
 def paragraph(*pieces):
     """Return a paragraph of XML pieces and plain texts."""
-    return f"<w:p>{''.join(each if each.startswith('<') else run(each) for each in pieces)}</w:p>"
+    return f"<w:p>{_runs(pieces)}</w:p>"
+
+
+def tracked(*pieces, kind="ins", author="Ann"):
+    """Return a tracked change of XML pieces and plain texts."""
+    return f'<w:{kind} w:id="1" w:author="{author}">{_runs(pieces)}</w:{kind}>'
+
+
+def _runs(pieces):
+    return "".join(each if each.startswith("<") else run(each) for each in pieces)
 
 
 def comment(number, text, attributes='w:author="Ann"'):
@@ -123,10 +132,12 @@ def clean(content):
     return _result_of(WordFiles(LocalRenderer()).clean("ann", content))
 
 
-def compare(old, new, deleted_letters=None):
-    return _result_of(WordFiles(LocalRenderer()).compare("ann", old, new, deleted_letters))
+def compare(old, new, deleted_letters=None, restored=0):
+    return _result_of(
+        WordFiles(LocalRenderer()).compare("ann", old, new, deleted_letters, restored)
+    )
 
 
-def lost(old, new, deleted_letters=None):
+def lost(old, new, deleted_letters=None, restored=0):
     """Return the number of lost items by kind."""
-    return {each.kind: each.number for each in compare(old, new, deleted_letters)}
+    return {each.kind: each.number for each in compare(old, new, deleted_letters, restored)}

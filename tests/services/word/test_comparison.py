@@ -20,6 +20,7 @@ from tests.services.word.documents import (
     paragraph,
     parts_of,
     run,
+    tracked,
 )
 
 _FIRST, _TYPED = paragraph("First"), paragraph("First typed")
@@ -126,7 +127,9 @@ class ItemTests(SynchronousTestCase):
     @given(st.lists(_PIECES), st.lists(_PIECES), st.lists(_PIECES))
     def test_an_insertion_loses_nothing(self, before, inserted, after):
         old, new = _document_of(before + after), _document_of(before + inserted + after)
-        self.assertEqual(lost(old, new), {})
+        # As the tab counts the three letters of each tracked change that is pasted.
+        restored = 3 * inserted.count(ITEMS["tracked_change"])
+        self.assertEqual(lost(old, new, restored=restored), {})
 
     @_SETTINGS
     @given(st.lists(_PIECES), st.lists(_PIECES), st.lists(_PIECES))
@@ -183,6 +186,40 @@ class PackageTests(SynchronousTestCase):
         self.assertEqual(lost(old, document(_TYPED, control(""))), {"control": 1})
         self.assertEqual(lost(old, document(_TYPED, control("Acme"))), {})
         self.assertEqual(lost(document(control("Acme", "")), document(control("Apex", ""))), {})
+
+    def test_an_erased_prompt_is_reported_although_its_control_has_no_id(self):
+        def control(text):
+            properties = '<w:sdtPr><w:dataBinding w:xpath="/address"/></w:sdtPr>'
+            return f"<w:sdt>{properties}<w:sdtContent>{paragraph(text)}</w:sdtContent></w:sdt>"
+
+        old = document(control("[Address]"), control("[Street]"))
+        self.assertEqual(lost(old, document(control(""), control(""))), {"control": 2})
+        self.assertEqual(lost(old, document(control("[Street]"))), {})
+
+    def test_what_is_added_to_a_tracked_change_is_reported(self):
+        for kind in ("ins", "moveTo"):
+            old = document(paragraph("Pay", tracked("in 30 days", kind=kind), PICTURE))
+            for pieces, count in (
+                (("Pay", tracked("in 130 days", kind=kind), PICTURE), 1),
+                (("Pay", tracked("in 60 days", kind=kind), PICTURE), 1),
+                ((tracked("Payin 30 days", kind=kind), PICTURE), 3),
+                (("Pay", tracked("in 30 days", PICTURE, kind=kind)), 1),
+            ):
+                self.assertEqual(lost(old, document(paragraph(*pieces))), {"authorship": count})
+
+    def test_text_that_moves_to_another_author_is_reported(self):
+        old = document(paragraph(tracked("one two"), tracked("six", author="Bob")))
+        new = document(paragraph(tracked("one "), tracked("twosix", author="Bob")))
+        self.assertEqual(lost(old, new), {"authorship": 3})
+
+    def test_a_tracked_insertion_can_be_split_shortened_and_restored(self):
+        old = document(paragraph(tracked("in 30 days")))
+        split = document(paragraph(tracked("in "), "1", tracked("30")), paragraph(tracked(" days")))
+        shortened = document(paragraph(tracked("in days")))
+        self.assertEqual(lost(old, split), {})
+        self.assertEqual(lost(old, shortened), {})
+        self.assertEqual(lost(shortened, old, restored=3), {})
+        self.assertEqual(lost(shortened, old, restored=2), {"authorship": 1})
 
     def test_a_save_with_malformed_xml_is_refused(self):
         for contents in ({"theme": "<w:open>"}, {"footnotes": run("\x01")}):

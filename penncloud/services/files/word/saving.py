@@ -66,6 +66,7 @@ class Save:
     base: str  # the digest of the last content that the tab has loaded, or knows to be saved
     content: bytes
     deleted_letters: int | None = None  # at most, since `base`; None if the tab has not counted
+    restored_characters: int = 0  # of tracked changes, see `services.word.authorship`
     accepted_loss: str = ""
 
 
@@ -158,7 +159,7 @@ class Saver:
         """Return what the save has lost of `old`, or None if that cannot be checked. Raises WouldLose."""
         save = self._save
         losses = await self._word_files.compare(
-            self._client, old, save.content, save.deleted_letters
+            self._client, old, save.content, save.deleted_letters, save.restored_characters
         )
         is_unchecked = any(each.kind == "unchecked" for each in losses)
         # A file that is too large for the check needs one confirmation, and not one for each save.

@@ -144,6 +144,7 @@ class WordRoutes(Pages):
                 base=base,
                 content=request.data,
                 deleted_letters=None if deleted < 0 else deleted,
+                restored_characters=request.query.integer("restored", 0, 0, 2**53),
                 accepted_loss=request.query.text("accepted_loss", ""),
             )
             receipt = await self._word.save(document, save, client)
