@@ -1,4 +1,4 @@
-"""Changes how the bundled library of the Word editor pastes, which it has no options for.
+"""Changes how the bundled library of the Word editor pastes and opens files, which it has no options for.
 
 The patterns match minified code, and must not depend on the names that esbuild chooses.
 """
@@ -34,6 +34,12 @@ _PATCHES = (
     _Patch(r'\.getAttribute\("style"\)', '.getAttribute("data-style")', matches=3),
     _Patch(
         r'\.getElementsByTagName\("style"\)', '.querySelectorAll("[data-pasted-sheet]")', matches=2
+    ),
+    # When it opens a file, the library fills the fields that are linked to data. If that data is empty, the
+    # field shows a prompt such as "[Address]", which has to stay.
+    _Patch(
+        rf'return {_NAME}\.placeholderDocPart!==void 0\?\{{text:[^{{}}]+\}}:\{{text:"",showingPlaceholder:!1\}}',
+        "return null",
     ),
 )
 
