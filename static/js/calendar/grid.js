@@ -1,6 +1,6 @@
 // The grids of a month, a week and a day, which the library EventCalendar draws.
 
-import { region, tr, trn } from "../core/i18n.js";
+import { region, shortcutKey, tr, trn } from "../core/i18n.js";
 import { beforeLeavingScrolled, restoreScroll, saveScroll } from "../core/navigation.js";
 import { DAY_MINUTES, clockOf, clockText, firstWeekday, later, minutesBetween, spanText } from "./dates.js";
 
@@ -286,9 +286,9 @@ export class Grid {
       this.#nudged = null;
       this.#actions.announce(tr("Not moved"));
       this.#actions.rested();
-    } else if (event?.canMove && !this.#nudged && !press.ctrlKey && !press.metaKey && ["e", "Delete", "Backspace"].includes(press.key)) {
+    } else if (event?.canMove && !this.#nudged && !press.ctrlKey && !press.metaKey && ["e", "Delete", "Backspace"].includes(shortcutKey(press))) {
       press.preventDefault();
-      this.#actions[press.key === "e" ? "edit" : "remove"](event);
+      this.#actions[shortcutKey(press) === "e" ? "edit" : "remove"](event);
     } else if ((event?.canMove || (event?.canReschedule && !press.altKey)) && press.shiftKey && press.key.startsWith("Arrow")) {
       press.preventDefault();
       const times = afterKey(this.#nudged ?? event, press, this.#shown.view);

@@ -27,12 +27,28 @@ export const trn = (text, plural, count, values) => {
   return filled(form ?? (count === 1 ? text : plural), { count: numberText(count), ...values });
 };
 
-/** Return the key of a shortcut. A letter of another script, such as Cyrillic, counts as the Latin one on the same key. */
+// The keys beside the letters on a US keyboard, without and with Shift. Russian has letters there.
+const SIGN_KEYS = { Backquote: "`~", BracketLeft: "[{", BracketRight: "]}", Semicolon: ";:", Quote: "'\"", Comma: ",<", Period: ".>", Backslash: "\\|" };
+// Signs that take the place of a shortcut's key: in Greek, and in Russian and Ukrainian.
+const REPLACED_KEYS = { "KeyQ ;": "q", "KeyQ :": "Q", "KeyW ΅": "W", "Digit3 №": "#" };
+
+/** Return the key of a shortcut. A letter of another script, such as Cyrillic, counts as what a US keyboard has on the same key. */
 export function shortcutKey({ key = "", code = "", shiftKey }) {
-  if (!/^Key[A-Z]$/.test(code) || !/^(?![\p{sc=Latin}\p{sc=Common}])[\p{L}\p{M}]$/u.test(key)) {
-    return key;
+  if (!/^(?![\p{sc=Latin}\p{sc=Common}])[\p{L}\p{M}]$/u.test(key)) {
+    return REPLACED_KEYS[`${code} ${key}`] ?? key;
   }
-  return shiftKey ? code[3] : code[3].toLowerCase();
+  const characters = /^Key[A-Z]$/.test(code) ? code[3].toLowerCase() + code[3] : SIGN_KEYS[code];
+  return characters?.[shiftKey ? 1 : 0] ?? key;
+}
+
+/** Let a library that compares `event.key` see the `shortcutKey` of what is pressed with Ctrl or ⌘ within an element. */
+export function useShortcutKeys(element, signal) {
+  element.addEventListener("keydown", (event) => {
+    // Windows reports AltGr, which types characters, as Ctrl with Alt.
+    if (event.metaKey || (event.ctrlKey && !event.altKey)) {
+      Object.defineProperty(event, "key", { value: shortcutKey(event), configurable: true });
+    }
+  }, { signal, capture: true });
 }
 
 /** Return whether a key belongs to an input method. Safari ends the composition before it reports the Enter that does so. */

@@ -1,6 +1,6 @@
 // The formatting toolbar of the mail editor, with its shortcuts, link dialog and color menu. The markup is in mail/editor.html.
 
-import { shortcutKey } from "../../core/i18n.js";
+import { shortcutKey, useShortcutKeys } from "../../core/i18n.js";
 import { find, findAll, targetOf } from "./elements.js";
 import { linkTo } from "./foreign-html.js";
 
@@ -72,6 +72,7 @@ export function connectToolbar(toolbar, editor) {
     button.onclick = () => (button.name in TOOLS ? TOOLS[button.name](editor, button) : editor.format(button.name));
     button.onmousedown = (event) => event.preventDefault(); // The text keeps its selection.
   }
+  useShortcutKeys(editor.root);
   for (const [key, name] of Object.entries(KEYS)) {
     editor.setKeyHandler(CONTROL + key, (/** @type {Editor} */ _, /** @type {Event} */ event) => {
       event.preventDefault();

@@ -1,6 +1,6 @@
 // The shortcuts that the library does not have.
 
-import { isComposing, shortcutKey } from "../../core/i18n.js";
+import { isComposing, shortcutKey, useShortcutKeys } from "../../core/i18n.js";
 import { isApple } from "../../core/toolbar.js";
 import { COMMANDS } from "./commands.js";
 
@@ -10,6 +10,7 @@ const LIST_KEYS = { Digit7: "numbers", Digit8: "bullets" };
 /** @param {import("./context.js").Context} context @param {{ find: () => void, print: () => void, focusToolbar: () => void }} actions */
 export function connectKeys({ engine, scroller, signal }, { find, print, focusToolbar }) {
   let followsEscape = false;
+  useShortcutKeys(scroller, signal);
 
   /** @param {KeyboardEvent} event @returns {(() => void) | undefined} */
   function actionOf(event) {
