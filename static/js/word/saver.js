@@ -21,7 +21,7 @@ const REFUSED_RETRY_MS = 30_000;
  * @typedef {object} Dependencies
  * @property {string} tab
  * @property {import("./unsaved.js").Unsaved} unsaved
- * @property {(isUrgent: boolean) => Promise<{ name: string, address: string, bytes: Uint8Array }>} read returns the editor's content
+ * @property {(isUrgent: boolean) => Promise<{ name: string, address: string, bytes: Uint8Array, restored?: number }>} read returns the editor's content
  * @property {() => number} deletedLetters see editor/deletions.js
  * @property {(save: Save) => Promise<Receipt>} send
  * @property {(receipt: Receipt, save: Save) => void} onReceipt

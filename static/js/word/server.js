@@ -68,8 +68,8 @@ export class WordServer {
   }
 
   /** @param {import("./unsaved.js").Save} save @returns {Promise<Receipt>} */
-  async save({ tab, session, sequence, base, bytes, deleted, acceptedLoss = "" }) {
-    const query = { tab, session, sequence: String(sequence), base, accepted_loss: acceptedLoss };
+  async save({ tab, session, sequence, base, bytes, deleted, restored = 0, acceptedLoss = "" }) {
+    const query = { tab, session, sequence: String(sequence), base, restored: String(restored), accepted_loss: acceptedLoss };
     const url = this.#urlOf("word/content", deleted === undefined ? query : { ...query, deleted: String(deleted) });
     const signal = AbortSignal.timeout(Math.round(CONTENT_TIMEOUT_MS + bytes.length * TIMEOUT_MS_PER_BYTE));
     const sending = upload(url, new Blob([/** @type {BlobPart} */ (bytes)]), { signal, headers: { "x-csrf-token": this.#csrf } });

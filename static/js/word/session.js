@@ -18,7 +18,8 @@ const RETRY_MS = 3000;
 /** @typedef {import("./server.js").Receipt} Receipt */
 /** @typedef {import("./saver.js").Failure} Failure */
 /**
- * @typedef {{ save(isUrgent?: boolean): Promise<Uint8Array>, deletedLetters(): number, load(bytes: Uint8Array): Promise<void>,
+ * @typedef {{ save(isUrgent?: boolean): Promise<Uint8Array>, deletedLetters(): number, restoredCharacters(): number,
+ *   load(bytes: Uint8Array): Promise<void>,
  *   setReadOnly(isReadOnly: boolean): void }} Editor
  */
 /**
@@ -88,6 +89,7 @@ export class Session {
         name: this.file?.name ?? "",
         address: this.file?.address ?? "",
         bytes: await /** @type {Editor} */ (this.editor).save(isUrgent),
+        restored: this.editor?.restoredCharacters(),
       }),
       deletedLetters: () => this.editor?.deletedLetters() ?? 0,
       send: (save) => dependencies.server.save(save),

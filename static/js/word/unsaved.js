@@ -4,7 +4,7 @@
  * A whole file, with the fields of `Save` in services/files/word/saving.py. `name` and `address` are those of the file.
  * `deletedBefore` is the editor's count of deleted letters before it was read.
  * @typedef {{ tab: string, session: string, sequence: number, base: string, name: string, address: string, bytes: Uint8Array,
- *   deleted?: number, deletedBefore?: number, acceptedLoss?: string }} Save
+ *   deleted?: number, deletedBefore?: number, restored?: number, acceptedLoss?: string }} Save
  */
 
 export class Unsaved {

@@ -186,6 +186,7 @@ class Tab {
         return content;
       },
       deletedLetters: () => this.deletedLetters,
+      restoredCharacters: () => 0,
       load: async (loaded) => Object.assign(this, { text: decode(loaded), loads: this.loads + 1 }),
       setReadOnly: (isReadOnly) => Object.assign(this, { isReadOnly }),
     };

@@ -1,11 +1,11 @@
 // Selects the cells of a table that pasted cells fill. At a cursor, the library would put a new table into the cell.
 
 import { cellSelectionBetween } from "../../../vendor/word/dist/libraries.mjs";
+import { childrenOf, findNode } from "./xml-tree.js";
 
 /**
  * @typedef {import("./context.js").Engine} Engine
  * @typedef {{ rows: number, columns: number }} Size
- * @typedef {{ id: string, localName?: string, children?: XmlNode[] }} XmlNode
  */
 
 // As in Word.
@@ -13,12 +13,6 @@ const MAX_COLUMNS = 63;
 const MAX_ROWS = 32_767;
 // The library takes seconds to fill this many cells.
 const MAX_CELLS = 2000;
-
-/** @param {XmlNode} node @param {string} id @returns {XmlNode | undefined} */
-const findNode = (node, id) => (node.id === id ? node : node.children?.values().map((child) => findNode(child, id)).find(Boolean));
-
-/** @param {XmlNode | undefined} node @param {string} localName */
-const childrenOf = (node, localName) => node?.children?.filter((child) => child.localName === localName) ?? [];
 
 /** Add rows and columns at the end of a table, in one step of Undo. Return whether that has worked. @param {Engine} engine @param {string} tableId @param {Size} added */
 function grow({ surface }, tableId, added) {

@@ -3,10 +3,17 @@
 /**
  * @typedef {any} Engine The library's `DocxEditorInstance`, which its package documents in dist/*.d.ts.
  *
+ * @typedef {object} Reflow see reflow.js
+ * @property {(widthTwips: number) => void} setWidth
+ * @property {<T>(action: () => T) => T} onPaper
+ * @property {() => any} pageSetup
+ * @property {() => unknown[]} sections
+ *
  * @typedef {object} Context
  * @property {Engine} engine
  * @property {HTMLElement} scroller contains the pages
  * @property {HTMLElement} tools contains the find bar and the dialogs
+ * @property {Reflow} reflow
  * @property {AbortSignal} signal is aborted when the editor is destroyed
  */
 
@@ -38,6 +45,40 @@ export function followEditor({ engine, signal }, update, delayMs = 0) {
   engine.on("selectionChange", schedule);
   signal.addEventListener("abort", () => clearTimeout(timer));
   update();
+}
+
+/**
+ * Call `prepare` with the library's session, which holds the document, and with each one that replaces it before the user can edit.
+ * @param {Engine} engine @param {(session: any) => void} prepare
+ */
+export function followSessions(engine, prepare) {
+  const prepared = new WeakSet();
+  function check() {
+    const session = engine.surface?.session;
+    if (session && !prepared.has(session)) {
+      prepared.add(session);
+      prepare(session);
+    }
+  }
+  engine.on("change", check);
+  engine.on("selectionChange", check);
+  check();
+}
+
+/** Let Undo revert several edits at once, and put the cursor back. The library groups only some commands. @param {Engine} engine @param {() => void} edit */
+export function asOneStep({ surface }, edit) {
+  surface.flushPendingInput();
+  const { session } = surface;
+  const { applyTreeOps } = session;
+  const { paragraphId, offset } = surface.state().selection.head;
+  const cursor = { paragraphId, start: offset, end: offset };
+  const historyToken = Symbol("step");
+  session.applyTreeOps = (/** @type {any[]} */ ...[ops, , after, scope, options]) => applyTreeOps(ops, cursor, after, scope, { ...options, historyToken });
+  try {
+    edit();
+  } finally {
+    session.applyTreeOps = applyTreeOps;
+  }
 }
 
 /**

@@ -1,16 +1,24 @@
-// The editor for Word files. Only this folder uses the library @docx-editor.dev/core, and it knows nothing of servers.
+// The editor for Word files. Only this folder and ../spelling/ use the library @docx-editor.dev/core. This one knows nothing of servers.
 
 import { createDocxEditor, initializeHarfBuzz, packagedFonts } from "../../../vendor/word/dist/libraries.mjs";
 import { region, tr } from "../../core/i18n.js";
-import { partOf, updateLayout } from "./context.js";
+import { showNotice } from "../../core/notice.js";
+import { Spelling } from "../spelling/spelling.js";
+import { Authorship } from "./authorship.js";
+import { connectAutoformat } from "./autoformat.js";
+import { COMMANDS } from "./commands.js";
+import { followSessions, partOf, updateLayout } from "./context.js";
 import { Deletions } from "./deletions.js";
 import { FindBar } from "./find.js";
 import { connectKeys } from "./keys.js";
 import { connectLinks } from "./links.js";
+import { connectPageSetup } from "./page-setup.js";
 import { connectPasting } from "./pasting.js";
 import { connectPictures } from "./pictures.js";
 import { connectPrinting } from "./printing.js";
+import { Reflow } from "./reflow.js";
 import { connectRefusals } from "./refusals.js";
+import { connectCellSplitting, insertTable } from "./tables.js";
 import { translate } from "./texts.js";
 import { Toolbar } from "./toolbar.js";
 import { connectZoom, FIT } from "./zoom.js";
@@ -21,6 +29,7 @@ import { connectZoom, FIT } from "./zoom.js";
  * @typedef {object} WordEditor
  * @property {(isUrgent?: boolean) => Promise<Uint8Array>} save returns the whole file
  * @property {() => number} deletedLetters returns how many letters and digits all edits so far have deleted
+ * @property {() => number} restoredCharacters see authorship.js
  * @property {(bytes: Uint8Array) => Promise<void>} load shows another state of the file, with the same scroll position and caret
  * @property {(isReadOnly: boolean) => void} setReadOnly
  * @property {(text: string) => boolean} showPassage selects the first occurrence of a text, and returns whether there is one
@@ -73,6 +82,15 @@ async function serialize(engine, isUrgent) {
   return new Uint8Array(await engine.save());
 }
 
+/** @param {Engine} engine */
+function insertContents(engine) {
+  if (engine.getOutline().length) {
+    engine.exec(COMMANDS.insertContents(""));
+  } else {
+    showNotice(tr("A table of contents lists the headings. First give some paragraphs a style such as “Heading 1”."));
+  }
+}
+
 /** Tell screen readers how to leave the text. @param {HTMLElement} element */
 function describeKeys(element) {
   partOf(element, ".docx-pages").setAttribute("aria-describedby", "word-keys");
@@ -119,16 +137,24 @@ export async function createEditor(element, { bytes, isReadOnly, onChange }) {
   }
   engine.on("change", (/** @type {{ source?: string }} */ { source }) => source || onChange());
   const deletions = new Deletions(engine);
+  const authorship = new Authorship();
+  followSessions(engine, (session) => authorship.guard(session));
 
   describeKeys(element);
   const lifetime = new AbortController();
-  const context = { engine, scroller: element, tools: partOf(document, "[data-word-tools]"), signal: lifetime.signal };
+  const reflow = new Reflow(engine, element);
+  const context = { engine, scroller: element, reflow, tools: partOf(document, "[data-word-tools]"), signal: lifetime.signal };
   const findBar = new FindBar(context);
   const print = connectPrinting(context);
   const actions = {
     backToText: () => engine.setActiveScope({ kind: "body" }),
     link: connectLinks(context),
     picture: connectPictures(context),
+    insertTable: () => reflow.onPaper(() => insertTable(engine, COMMANDS.insertTable(""))),
+    splitCell: connectCellSplitting(context),
+    insertContents: () => reflow.onPaper(() => insertContents(engine)),
+    updateContents: () => reflow.onPaper(() => engine.exec(COMMANDS.updateContents(""))),
+    pageSetup: connectPageSetup(context),
     find: () => findBar.toggle(),
     zoom: connectZoom(context),
     print,
@@ -136,19 +162,24 @@ export async function createEditor(element, { bytes, isReadOnly, onChange }) {
   const toolbar = new Toolbar(context, actions, FONTS);
   makeScrollable(context);
   addEventListener("online", () => engine.fontMeasurement().measurer === "fixed" && engine.setFonts(loadFonts()), { signal: lifetime.signal });
+  const spelling = new Spelling(context);
   connectRefusals(context);
   connectPasting(context);
+  connectAutoformat(context);
   connectKeys(context, { find: () => findBar.open(), print, focusToolbar: () => toolbar.focus() });
 
   return {
     save: (isUrgent = false) => serialize(engine, isUrgent),
     deletedLetters: () => deletions.count,
+    restoredCharacters: () => authorship.restored,
     async load(newBytes) {
       const { scrollLeft, scrollTop } = element;
       const page = engine.getCurrentPage("viewport");
       const caret = engine.getSelectionRange()?.head;
       await open(engine, newBytes);
       deletions.readAll();
+      spelling.update();
+      reflow.update();
       if (scrollTop) {
         updateLayout(engine);
       }
@@ -170,6 +201,7 @@ export async function createEditor(element, { bytes, isReadOnly, onChange }) {
       }
       toolbar.update();
       findBar.update();
+      spelling.update();
     },
     showPassage(text) {
       // A match cannot span paragraphs.

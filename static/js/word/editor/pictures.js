@@ -47,7 +47,7 @@ function fittingScale({ pageWidthTwips, pageHeightTwips, marginsTwips: margins }
 }
 
 /** @param {Context} context @param {File[]} files @param {object} [at] a position, instead of the cursor */
-async function insert({ engine, signal }, files, at) {
+async function insert({ engine, reflow, signal }, files, at) {
   if (files.length > MAX_PICTURES) {
     showNotice(tr("Only {limit} images can be added at once. The others were left out.", { limit: numberText(MAX_PICTURES) }));
   }
@@ -61,7 +61,7 @@ async function insert({ engine, signal }, files, at) {
       continue;
     }
     const { data, mime, width, height } = picture;
-    const scale = fittingScale(engine.getPageSetup(), picture);
+    const scale = fittingScale(reflow.pageSetup(), picture);
     const size = { widthPoints: width * scale, heightPoints: height * scale };
     const result = await engine.executeImageCommand({ type: "insertImage", data, mime, ...size, at: index ? undefined : at });
     if (!result.ok) {

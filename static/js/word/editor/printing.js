@@ -3,6 +3,8 @@
 import { updateLayout } from "./context.js";
 
 const SCROLLER_CLASS = "docx-editor__scroll-container";
+// What the library paints on a page for editing.
+const EDITING_AIDS = ".docx-editor-one-surface__caret, .docx-content-control-chrome, .docx-hf--placeholder";
 
 /** Lay out the pages that the library would add in the background. It has no method for that, but selecting everything needs them. @param {import("./context.js").Engine} engine */
 function finishLayout(engine) {
@@ -24,6 +26,7 @@ function copyPages({ engine, scroller }) {
   scroller.classList.remove(SCROLLER_CLASS);
   repaint();
   const pages = [...scroller.querySelectorAll(".docx-page")].map((page) => /** @type {HTMLElement} */ (page.cloneNode(true)));
+  pages.forEach((page) => page.querySelectorAll(EDITING_AIDS).forEach((each) => each.remove()));
   scroller.classList.add(SCROLLER_CLASS);
   scroller.scrollTo(scrollLeft, scrollTop);
   repaint();
@@ -32,14 +35,14 @@ function copyPages({ engine, scroller }) {
 
 /** @param {import("./context.js").Context} context @returns {() => Promise<void>} prints */
 export function connectPrinting(context) {
-  const { engine, signal } = context;
+  const { engine, reflow, signal } = context;
   const printout = Object.assign(document.createElement("div"), { className: "document-printout word-printout docx-editor" });
   const papers = new CSSStyleSheet();
 
   function prepare() {
     const zoom = engine.getZoom();
     const rules = new Set();
-    const sheets = copyPages(context).map((page) => {
+    const sheets = reflow.onPaper(() => copyPages(context)).map((page) => {
       const [width, height] = [page.style.width, page.style.height].map((side) => Math.round(parseFloat(side) / zoom));
       const sheet = Object.assign(document.createElement("div"), { className: "docx-paginated-surface" });
       const name = `word-${width}-${height}`;

@@ -58,7 +58,7 @@ export class Toolbar {
 
   /**
    * @param {import("./context.js").Context} context
-   * @param {Record<string, (value: string) => void>} actions for the tools that are not in COMMANDS
+   * @param {Record<string, (value: string) => void>} actions for the tools that need more than a command
    * @param {string[]} fonts are offered besides those of the document
    */
   constructor(context, actions, fonts) {
@@ -98,10 +98,10 @@ export class Toolbar {
     if (needsText && !this.#tools.isStepping) {
       this.#engine.focus();
     }
-    if (name in COMMANDS) {
-      this.#engine.exec(COMMANDS[name](value));
-    } else {
+    if (name in this.#actions) {
       this.#actions[name](value);
+    } else {
+      this.#engine.exec(COMMANDS[name](value));
     }
     this.update();
   }
@@ -126,6 +126,7 @@ export class Toolbar {
 
     assign(partOf(this.#element, "[data-editing-tools]"), "hidden", !isEditable(engine));
     assign(tool("backToText"), "hidden", scope.kind === "body");
+    assign(partOf(this.#element, "[popovertarget=word-cell-menu]"), "hidden", !engine.getSelectedTable());
     this.#outerTools().forEach((each) => this.#showState(each));
     const fonts = new Set([...this.#fonts, ...engine.getDocumentFonts(), fontFamily ?? this.#fonts[0]]);
     const sizes = new Set([...SIZES_PT, fontSizePt ?? SIZES_PT[0]].sort((a, b) => a - b));

@@ -1,28 +1,40 @@
-// Fits the pages to the window, or shows them at the size that the user has chosen.
+// Fits the text to the window, or shows the pages at the size that the user has chosen.
 
 // Pages shrink to the width of a small window, and do not grow in a large one.
 export const FIT = { type: "fit", fit: "pageWidth", minZoom: 0.25, maxZoom: 1 };
 const PHONE = "(width <= 44rem)";
+// Text of 11 points is then 16 pixels high, like that of our other pages.
+const PHONE_ZOOM = 1.1;
 const TWIPS_PER_PX = 15;
-const GAP_PX = 8;
+const GAP_PX = 12;
 
 /** @param {import("./context.js").Context} context @returns {(value: string) => void} zooms to a factor, or to "fit" */
-export function connectZoom({ engine, scroller, signal }) {
+export function connectZoom({ engine, scroller, reflow, signal }) {
   let fittedWidth = 0;
 
-  // A phone has no room for the margins, so they are scrolled out of view.
+  // A phone gets shorter lines. It has no room for the margins, so they are scrolled out of view.
   function fit() {
     const page = engine.getPageSetup();
     fittedWidth = scroller.clientWidth;
     if (!page || !matchMedia(PHONE).matches) {
+      reflow.setWidth(0);
       engine.setZoomMode(FIT);
       return;
     }
-    const { left, right } = page.marginsTwips;
-    const textWidthPx = (page.pageWidthTwips - left - right) / TWIPS_PER_PX;
-    const zoom = (fittedWidth - 2 * GAP_PX) / textWidthPx;
-    engine.setZoomMode({ ...FIT, minZoom: Math.min(Math.max(zoom, FIT.minZoom), FIT.maxZoom) });
-    scroller.scrollLeft = (left / TWIPS_PER_PX) * engine.getZoom() - GAP_PX;
+    engine.setZoomMode({ ...FIT, minZoom: PHONE_ZOOM, maxZoom: PHONE_ZOOM });
+    reflow.setWidth(Math.round(((fittedWidth - 2 * GAP_PX) / PHONE_ZOOM) * TWIPS_PER_PX));
+    scrollToText(page);
+  }
+
+  /** @param {{ marginsTwips: { left: number }, gutterTwips?: number }} page */
+  function scrollToText({ marginsTwips, gutterTwips = 0 }) {
+    scroller.scrollLeft = ((marginsTwips.left + gutterTwips) / TWIPS_PER_PX) * PHONE_ZOOM - GAP_PX;
+  }
+
+  /** @param {number} factor */
+  function zoomTo(factor) {
+    reflow.setWidth(0);
+    engine.setZoom(factor);
   }
 
   // The keyboard of a phone changes only the height.
@@ -33,5 +45,5 @@ export function connectZoom({ engine, scroller, signal }) {
   }, { signal });
   fit();
   scroller.scrollTop = 0; // Zooming keeps the middle of the view in place, which would hide the first lines.
-  return (value) => (value === "fit" ? fit() : engine.setZoom(Number(value)));
+  return (value) => (value === "fit" ? fit() : zoomTo(Number(value)));
 }
