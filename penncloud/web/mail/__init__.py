@@ -58,6 +58,7 @@ from penncloud.web.mail._settings import SettingsPages
 from penncloud.web.mail._sorting import SortingPages
 from penncloud.web.mail._template_filters import add_filters
 from penncloud.web.mail._templates import TemplatePages
+from penncloud.web.mail.merge import mount as mount_merges
 
 __all__ = ["ATTENDEES", "Correspondents", "folder_path", "mount", "read_recipients"]
 
@@ -81,6 +82,7 @@ def mount(app: Application, context: WebContext) -> None:
             _lists.mount(app, context)
             _lists_api.api.mount(app, context)
     _mount_other_accounts(app, context)
+    mount_merges(app, context)
     places = MailboxRouter(app, context)
     get, post = places.route, partial(places.route, methods=["POST"])
     message = "/<folder_id>/<int:uid>"
