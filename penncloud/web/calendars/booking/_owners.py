@@ -23,6 +23,7 @@ from penncloud.services.collections.collections import DEFAULT, NoSuchCollection
 from penncloud.services.identity.links.limits import limits_of
 from penncloud.services.identity.profiles import city_zones
 from penncloud.web.calendars._sidebar import read_sidebar
+from penncloud.web.calendars.booking._hours import ChosenHours, read_hours
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.edits import Shown, ask_on_conflict, read_base
@@ -106,9 +107,8 @@ class OwnerPages:
     async def save_booking_settings(self, request: WebRequest) -> bytes:
         user, form, page = request.login.name, request.form(), await self._opened(request)
         calendar = form.text("calendar", DEFAULT)
-        values = BOOKING_FIELDS.parse(form.fields)
-        values["hours"] = _typed_hours(form)
         try:
+            values = BOOKING_FIELDS.parse(form.fields) | read_hours(form)
             if page is None:
                 await self._pages.create(user, calendar, values)
             else:
@@ -157,13 +157,9 @@ class OwnerPages:
             key=page.key if page else "",
             inputs=inputs,
             base=base,
-            hours=_typed_hours(sent) if sent else settings.hours,
+            hours=ChosenHours.read(sent) if sent else ChosenHours.of(settings),
             calendar=sent.text("calendar", calendar) if sent else calendar,
             calendars=calendars,
             rooms=[(each.name, each.title) for each in rooms],
             zones=city_zones(),
         )
-
-
-def _typed_hours(form: Form) -> tuple[str, ...]:
-    return tuple(form.text(f"hours-{day}", "") for day in range(7))

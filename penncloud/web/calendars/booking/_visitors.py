@@ -33,7 +33,7 @@ from penncloud.services.identity.profiles import Person, find_zone
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.identity.stranger_mail import MailedLately
 from penncloud.web.calendars._dates import date_text
-from penncloud.web.calendars.booking._month import month_values, time_text
+from penncloud.web.calendars.booking._month import month_values, start_of, time_text
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence
@@ -42,7 +42,6 @@ from penncloud.web.core.links import PasswordPage
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import browser_zone, time_zone
 
-_LATEST_S: Final = 2**35
 # The reasons are about the owner's calendar, which visitors must not learn about.
 _CLOSED: Final = tr("This page cannot take bookings at the moment. Please contact its owner.")
 _MAILED_LATELY: Final = tr(
@@ -77,7 +76,7 @@ class VisitorPages:
         if request.query.text("photo", ""):
             return await self._photo(request, opened)
         zone = _zone(request, request.query, opened.page)
-        if start_s := _start(request.query):
+        if start_s := start_of(request.query):
             return await self._show_contact_form(request, opened, start_s, zone)
         return await self._show_free_slots(request, opened, zone)
 
@@ -85,7 +84,7 @@ class VisitorPages:
         opened, form = await self._pages.open_link(owner, secret), request.form()
         if await self._password.is_due(request, opened.link):
             return await self._password.ask(request, opened.link, opened.page.path)
-        start_s, zone = _start(form), _zone(request, form, opened.page)
+        start_s, zone = start_of(form), _zone(request, form, opened.page)
         ask_again = partial(self._show_contact_form, request, opened, start_s, zone)
         answer, booker = form.text("answer", ""), _booker(request)
         try:
@@ -120,7 +119,7 @@ class VisitorPages:
         if visit.page and query.text("photo", ""):
             return await self._photo(request, visit.page)
         zone = find_zone(query.text("zone", "")) or ZoneInfo(visit.time_zone)
-        start_s = _start(query)
+        start_s = start_of(query)
         if visit.page and query.text("choose", ""):
             return await self._show_free_slots(request, visit.page, zone, visit)
         if visit.page and (start_s or visit.state == "unconfirmed"):
@@ -139,7 +138,7 @@ class VisitorPages:
             if form.text("cancel", ""):
                 await self._bookings.cancel(visit)
             else:
-                await self._bookings.book(visit, _start(form))
+                await self._bookings.book(visit, start_of(form))
         except SlotTaken as error:
             assert visit.page is not None
             return await self._show_free_slots(request, visit.page, zone, visit, sentence(error))
@@ -297,10 +296,6 @@ def _zone(request: WebRequest, fields: Form, page: BookingPage) -> tzinfo:
     """Return the zone that the visitor has chosen, else that of the profile or browser, else the page's."""
     reported = time_zone(request) if request.session else browser_zone(request)
     return find_zone(fields.text("zone", "")) or reported or ZoneInfo(page.settings.time_zone)
-
-
-def _start(fields: Form) -> int:
-    return fields.integer("start", 0, 0, _LATEST_S)
 
 
 def _booker(request: WebRequest) -> Person | None:
