@@ -39,6 +39,7 @@ need_for_second_tier() {
     need promtool prometheus "not validating the format of metrics"
     need systemd-analyze systemd "skipping tests of systemd units"
     need /usr/lib/polkit-1/polkitd "polkitd dbus" "skipping a test of the agent with systemd"
+    need pdftotext poppler-utils "skipping a test of filled-in PDF files"
     need pgbouncer pgbouncer "skipping tests with PgBouncer"
     for each in writer calc impress draw; do
         [ -e /usr/lib/libreoffice/share/registry/$each.xcd ] ||

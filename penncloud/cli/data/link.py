@@ -60,6 +60,7 @@ def _row(link: LinkInfo) -> tuple[str, ...]:
     access += ",edit" if link.can_edit else ""
     access += ",xlsx" if link.can_edit_xlsx else ""
     access += ",docx" if link.can_edit_docx else ""
+    access += ",pdf" if link.can_edit_pdf else ""
     access += ",password" if link.has_password else ""
     day = str(link.last_day or "-")
     creator, path = account_name(link.creator or "-"), link.path or "-"

@@ -18,7 +18,7 @@ from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import both, gather_limited, retry_on_conflict
 from penncloud.services.base.rights import Read
 from penncloud.services.base.search_results import Found, Result, ResultKind
-from penncloud.services.base.text_index.dates import BadDate, parse_period
+from penncloud.services.base.text_index.dates import DATE_FILTERS, BadDate, filtered_period
 from penncloud.services.base.text_index.query import BadQuery, SearchQuery, parse_position, snippet
 from penncloud.services.base.text_index.segments import Document, TermRange, only
 from penncloud.services.chat.access import Access, find_access
@@ -66,7 +66,6 @@ _MAX_CATCH_UP: Final = 10
 _NEWEST: Final = 200
 _NAMESAKES: Final = 40
 _AT_ONCE: Final = 16
-_DATES: Final = ("before", "after", "since", "until", "on")
 
 _INCOMPLETE: Final = tr("Chat is still being indexed for search, so older messages may be missing.")
 _INTERRUPTED: Final = tr(
@@ -166,7 +165,7 @@ class ChatSearch:
     @retry_on_conflict
     async def messages(self, user: str, query: SearchQuery, limit: int, after: str) -> Found:
         """Return the newest matching messages and replies."""
-        if not {"in", "from", "-in", "-from", *_DATES}.issuperset(query.filters):
+        if not {"in", "from", "-in", "-from", *DATE_FILTERS}.issuperset(query.filters):
             return Found()
         authors, others = (query.filters.get(each, ()) for each in ("from", "-from"))
         channels, note = await self._searched(user, query.filters)
@@ -200,23 +199,14 @@ class ChatSearch:
 
     async def _period(self, user: str, filters: Mapping[str, Sequence[str]]) -> tuple[float, float]:
         """Return the time range that satisfies all date filters, which mean the same as in mail search."""
-        start_s, end_s = -math.inf, math.inf
-        dates = [(name, text) for name in _DATES for text in filters.get(name, ())]
-        if not dates:
-            return start_s, end_s
+        if filters.keys().isdisjoint(DATE_FILTERS):
+            return -math.inf, math.inf
         zone = (await self._common.people.get(user)).zone
-        for name, text in dates:
-            try:
-                first_s, last_s = parse_period(
-                    fold(text), zone, self._common.environment.now(), reader_locale.get()
-                )
-            except BadDate as error:
-                raise BadQuery(message_of(error)) from error
-            if name in ("after", "since", "on"):
-                start_s = max(start_s, first_s)
-            if name in ("before", "until", "on"):
-                end_s = min(end_s, first_s if name == "before" else last_s)
-        return start_s, end_s
+        try:
+            now_s = self._common.environment.now()
+            return filtered_period(filters, zone, now_s, reader_locale.get())
+        except BadDate as error:
+            raise BadQuery(message_of(error)) from error
 
     async def _guests_in(self, channels: Collection[Access[Read]]) -> list[Person]:
         found = await gather_limited(_AT_ONCE, (self._channels.guests(x.channel) for x in channels))

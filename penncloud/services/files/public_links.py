@@ -75,6 +75,7 @@ class FileLinks(PublicLinks[Link]):
             "can_edit": link.can_edit,
             "can_edit_xlsx": link.can_edit_xlsx,
             "can_edit_docx": link.can_edit_docx,
+            "can_edit_pdf": link.can_edit_pdf,
         }
 
     async def _with_paths(self, owner: str, links: Iterable[Link]) -> list[Linked[Link]]:

@@ -10,7 +10,6 @@ from msgspec.structs import replace
 
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.locks import Lock
-from penncloud.services.base.records import valid_until
 from penncloud.services.base.rights import Manage, Read
 from penncloud.services.base.strictness import allows_more
 from penncloud.services.files.contents.photo_sizes import PhotoSizes, Size, is_photo
@@ -41,7 +40,7 @@ from penncloud.services.files.shares.links import Link, NoSuchLink, OpenLink, op
 from penncloud.services.files.shares.shares import Shares
 from penncloud.services.files.tree.aside import delete_old_marks
 from penncloud.services.files.tree.entries import Entry, share_of
-from penncloud.services.files.tree.rows import CLEANUP, FILES, INDEXING
+from penncloud.services.files.tree.rows import CLEANUP, FILES
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.waiting_edits import WaitingEdits
 from penncloud.services.files.word.rows import delete_old_sessions
@@ -138,9 +137,7 @@ class Files:
             stored = PhotoSizes(self.tree(owner))
             sizes.update(await stored.get(by_owner[owner]))
             if any(each.id not in sizes for each in by_owner[owner]):
-                valid_until(0)  # The request can be lost.
                 await stored.report_missing()
-                await self.trees.storage.common.jobs.report_change(INDEXING, owner)
 
         await gather(map(read, by_owner))
         return sizes

@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Final
 from urllib.parse import quote
 
-from attrs import frozen
+from attrs import evolve, frozen
 from twisted.internet.defer import Deferred
 
 from penncloud.platform.i18n import tr, translate
@@ -21,11 +21,13 @@ from penncloud.services.base.concurrency import both, gather, retry_on_conflict
 from penncloud.services.base.rights import Read
 from penncloud.services.base.search_results import Found, Result, ResultKind
 from penncloud.services.base.text_index.index import State
-from penncloud.services.base.text_index.query import SearchQuery, snippet
+from penncloud.services.base.text_index.query import SearchQuery, snippet, without_filters
 from penncloud.services.files.contents.texts import stored_text
+from penncloud.services.files.filtered_search import UnknownFilter, find_filtered, read_filter
 from penncloud.services.files.home.addresses import page_query
 from penncloud.services.files.home.places import Place
 from penncloud.services.files.home.searches import search_names
+from penncloud.services.files.search.filters import FileFilter
 from penncloud.services.files.search.word_index import document_id, is_complete
 from penncloud.services.files.service import Files
 from penncloud.services.files.tree.document_marks import is_markdown
@@ -68,35 +70,52 @@ class Hit:
 
 @frozen
 class Hits:
-    """A page of file search results. `note` tells the user why files may be missing."""
+    """A page of file search results in `folder`. `note` tells the user why files may be missing."""
 
     hits: Sequence[Hit]
     has_more: bool = False
     note: str = ""
+    folder: tuple[str, ...] = ()
 
 
 async def search_files(files: Files, user: str, query: SearchQuery, limit: int) -> Hits:
-    """Return entries whose names match, and then the newest files whose words and name together do."""
+    """Return entries whose names match, and then the newest files whose words and name together do.
+
+    Raises BadQuery for an invalid filter.
+    """
+    wanted = await read_filter(files, user, query)
+    return evolve(await _search(files, user, query, wanted, limit), folder=wanted.folder)
+
+
+async def _search(
+    files: Files, user: str, query: SearchQuery, wanted: FileFilter, limit: int
+) -> Hits:
     # The first search by name reads all names. If it were cancelled, the next one would begin again.
     names: Deferred[Sequence[tuple[Folder, Entry]]] = Deferred()
-    search = search_names(
-        files.home(user), query.text, limit + 1, with_hidden=not query.is_for_page
+    search = (
+        find_filtered(files, user, query, wanted, limit + 1)
+        if query.filters
+        else search_names(
+            files.home(user), query.text, limit + 1, with_hidden=not query.is_for_page
+        )
     )
     Deferred.fromCoroutine(search).chainDeferred(names)
     named = [Hit(*each) for each in await names]
     # One letter is the beginning of a word in nearly all files.
-    is_letter = len(query.text.strip()) < 2 and query.text.isascii()
-    has_contents = files.words(user).is_enabled and query.phrases and not query.filters
+    text = without_filters(query.text, query.filters).strip()
+    is_letter = len(text) < 2 and text.isascii()
+    has_contents = files.words(user).is_enabled and query.phrases
     if len(named) > limit or is_letter or not has_contents:
         return Hits(named[:limit], len(named) > limit)
-    return await _search_words(files, user, query, limit, named)
+    return await _search_words(files, user, query, wanted, limit, named=named)
 
 
 async def find_results(files: Files, user: str, query: SearchQuery, limit: int) -> Found:
     """Return the file results for the cloud-wide search."""
-    if query.filters:
+    try:
+        found = await search_files(files, user, query, limit)
+    except UnknownFilter:
         return Found()
-    found = await search_files(files, user, query, limit)
     return Found([_result(each, query) for each in found.hits], found.has_more, note=found.note)
 
 
@@ -118,7 +137,13 @@ def _result(hit: Hit, query: SearchQuery) -> Result:
 
 @retry_on_conflict
 async def _search_words(
-    files: Files, user: str, query: SearchQuery, limit: int, named: Sequence[Hit]
+    files: Files,
+    user: str,
+    query: SearchQuery,
+    wanted: FileFilter,
+    limit: int,
+    *,
+    named: Sequence[Hit],
 ) -> Hits:
     mounted, own_state = await both(files.home(user).places.mounted(), _read_state(files, user))
     mounts: dict[str, dict[str, tuple[Place[Read], Entry]]] = defaultdict(dict)
@@ -129,7 +154,11 @@ async def _search_words(
         _visible(files, owner, state, query, mounts[owner])
         for owner, state in zip(mounts, states, strict=True)
     ]
-    candidates = _newest_first(streams, {each.entry.id for each in named})
+    candidates = (
+        each
+        async for each in _newest_first(streams, {each.entry.id for each in named})
+        if wanted.accepts(each.entry) and wanted.covers(each.folder.names)
+    )
     hits, texts, chars = list(named), 0, 0
     while len(hits) <= limit and texts < MAX_TEXTS and chars < MAX_TEXT_CHARS:
         some = await _take(candidates, min(_TEXTS_AT_ONCE, limit + 1 - len(hits)))

@@ -237,3 +237,7 @@ def media_type(name: str) -> str:
     """Return the media type for the extension of a file name, or `UNKNOWN`."""
     _, dot, extension = name.rpartition(".")
     return _TYPES.get(extension.lower(), UNKNOWN) if dot else UNKNOWN
+
+
+def is_pdf(name: str) -> bool:
+    return media_type(name) == "application/pdf"

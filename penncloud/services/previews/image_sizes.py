@@ -1,11 +1,14 @@
-"""Reads the width and height of images from their headers. This code runs only in `render_child`.
+"""Reads the size of images and the time they were taken from their headers. It runs only in `render_child`.
 
 The input is a line with a JSON list of lengths, followed by so many bytes of each image. The output is a list
-in MessagePack with `[width, height]` for each, or nil if it cannot be read.
+in MessagePack with `[[width, height], time]` for each, or nil if it cannot be read. The time is that of the
+camera's clock, in Unix seconds as if the clock showed UTC, or 0 if it is unknown.
 """
 
 from __future__ import annotations
 
+import calendar
+import time
 from io import BytesIO
 from typing import Final
 
@@ -27,19 +30,25 @@ def measure_all(request: bytes) -> bytes:
     return msgspec.msgpack.encode([_measure(stream.read(each)) for each in lengths])
 
 
-def _measure(content: bytes) -> tuple[int, int] | None:
+def _measure(content: bytes) -> tuple[tuple[int, int], int] | None:
     try:
         image = Image.open(BytesIO(content), formats=tuple(Image.OPEN))
     except Exception:  # noqa: BLE001 - libraries raise anything for damaged files
         return None
-    return (image.height, image.width) if _is_sideways(image) else image.size
-
-
-def _is_sideways(image: Image.Image) -> bool:
-    if image.format == "TIFF":
-        return False  # Pillow has applied the orientation to the size.
     try:
         # The method of PNG images would decode all pixels.
-        return Image.Image.getexif(image).get(ExifTags.Base.Orientation) in _SIDEWAYS
+        exif = Image.Image.getexif(image)
+        # Pillow has applied the orientation of a TIFF image to its size.
+        is_sideways = image.format != "TIFF" and exif.get(ExifTags.Base.Orientation) in _SIDEWAYS
     except Exception:  # noqa: BLE001 - as above
-        return False
+        return image.size, 0
+    return (image.height, image.width) if is_sideways else image.size, _taken_s(exif)
+
+
+def _taken_s(exif: Image.Exif) -> int:
+    """Return when a photo was taken. Zones are ignored, because only some cameras record them."""
+    try:
+        text = exif.get_ifd(ExifTags.IFD.Exif)[ExifTags.Base.DateTimeOriginal]
+        return calendar.timegm(time.strptime(text[:19], "%Y:%m:%d %H:%M:%S"))
+    except Exception:  # noqa: BLE001 - as above
+        return 0

@@ -51,6 +51,7 @@ from penncloud.web.files._live import ShareTopic
 from penncloud.web.files._notes import mount_notes
 from penncloud.web.files._office import ViewedContent
 from penncloud.web.files._offline import FileCopies
+from penncloud.web.files._pdf import mount_pdf
 from penncloud.web.files._previews import picture_response, viewer_page
 from penncloud.web.files._search import FilePicker, SearchPages, Stars
 from penncloud.web.files._shared_by_me import SharedByMe
@@ -96,6 +97,7 @@ def mount(app: Application, context: WebContext) -> None:
     with context.gates.of("word"):
         mount_word(app, context)
     mount_documents(app, context)
+    mount_pdf(app, context)
     context.templates.filters["stored_id"] = stored_id
     _mount_pages(app, context)
     _mount_addresses(app, context)

@@ -64,8 +64,8 @@ class NewLink(Body, frozen=True):
     It works until the end of `last_day` in your time zone, or in UTC if you have none.
 
     With `upload_only`, visitors can only add files. With `can_add`, they can see the folder and add files.
-    With `can_edit`, they can change text files in the editor, and with `can_edit_xlsx` or `can_edit_docx`
-    in addition also xlsx or docx files. `upload_only` switches these off.
+    With `can_edit`, they can change text files in the editor, and with `can_edit_xlsx`, `can_edit_docx`
+    or `can_edit_pdf` in addition also xlsx, docx or PDF files. `upload_only` switches these off.
     They see the `note`, but not the `label`.
     """
 
@@ -77,6 +77,7 @@ class NewLink(Body, frozen=True):
     can_edit: bool = False
     can_edit_xlsx: bool = False
     can_edit_docx: bool = False
+    can_edit_pdf: bool = False
     hide_download: bool = False
     note: _Note = ""
     label: _Label = ""
@@ -90,6 +91,7 @@ class LinkChange(LinkLimits, frozen=True):
     can_edit: bool | UnsetType = UNSET
     can_edit_xlsx: bool | UnsetType = UNSET
     can_edit_docx: bool | UnsetType = UNSET
+    can_edit_pdf: bool | UnsetType = UNSET
     hide_download: bool | UnsetType = UNSET
     note: _Note | UnsetType = UNSET
     label: _Label | UnsetType = UNSET
@@ -118,6 +120,7 @@ class Link(msgspec.Struct):
     can_edit: bool
     can_edit_xlsx: bool
     can_edit_docx: bool
+    can_edit_pdf: bool
     hide_download: bool
     note: str
     label: str
@@ -246,6 +249,7 @@ def _options(body: NewLink | LinkChange) -> Options:
         can_edit=body.can_edit,
         can_edit_xlsx=body.can_edit_xlsx,
         can_edit_docx=body.can_edit_docx,
+        can_edit_pdf=body.can_edit_pdf,
         hides_download=body.hide_download,
         note=body.note,
         label=body.label,
@@ -276,6 +280,7 @@ def _link(call: Call, given: ManagedShare[StoredLink], creator: str) -> Link:
         can_edit=link.can_edit,
         can_edit_xlsx=link.can_edit_xlsx,
         can_edit_docx=link.can_edit_docx,
+        can_edit_pdf=link.can_edit_pdf,
         hide_download=link.hides_download,
         note=link.note,
         label=link.label,

@@ -25,6 +25,7 @@ from penncloud.services.files.home.addresses import (
 )
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.partial_uploads import ContinuedElsewhere, NoSuchUpload
+from penncloud.services.files.home.sorting import ListOrder
 from penncloud.services.files.sharing import NotYours
 from penncloud.services.files.tree.entries import (
     BadName,
@@ -40,6 +41,7 @@ from penncloud.services.files.tree.entries import (
     TooDeep,
 )
 from penncloud.services.files.tree.lookups import find_twins
+from penncloud.services.files.tree.tree import Listing
 from penncloud.services.files.writing.locked_files import FileLocked
 from penncloud.services.formats.media_types import media_type
 from penncloud.services.identity.renamed_users import shown_name
@@ -89,6 +91,13 @@ _ARCHIVES: Final = frozenset(
 _ICONS_BY_SUFFIX: Final = {
     **dict.fromkeys(("md", "markdown", "doc", "docx", "odt", "rtf"), "prose"),
     **dict.fromkeys(("csv", "tsv", "xls", "xlsx", "xlsm", "ods"), "cells"),
+}
+_ORDERS: Final[dict[str, ListOrder]] = {
+    "": "name",
+    "name": "name",
+    "size": "size",
+    "modified": "modified",
+    "taken": "taken",
 }
 ROOT_LABEL: Final = tr("Files")
 # By category
@@ -165,6 +174,20 @@ def is_gallery(entries: Sequence[Entry]) -> bool:
     types = [media_type(each.name) for each in entries if each.kind == "file"]
     photos, videos = ([each for each in types if each in known] for known in (_PHOTOS, _VIDEOS))
     return len(photos) > 1 and 3 * len(photos + videos) >= 2 * len(entries)
+
+
+async def list_in_requested_order(
+    request: WebRequest, read: Callable[[ListOrder], Awaitable[Listing]], *, is_root: bool = False
+) -> tuple[ListOrder, Listing]:
+    """Return the order of a folder's page, and the page. Without `?sort=`, a gallery is by time taken."""
+    requested = request.query.text("sort", "")
+    if requested not in _ORDERS:
+        raise WebError(400, tr("Files can be sorted by name, size, modified and taken."))
+    listing = await read(_ORDERS[requested])
+    is_continued = request.query.text("from", "") or request.query.text("cursor", "")
+    if requested or is_continued or is_root or not is_gallery(listing.entries):
+        return _ORDERS[requested], listing
+    return "taken", await read("taken")
 
 
 def shows_tiles(request: WebRequest, *, in_gallery: bool) -> bool:

@@ -12,19 +12,21 @@ from attrs import frozen
 from markupsafe import Markup
 
 from penncloud.platform.cache import Cache
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import tr, translate
 from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.base.concurrency import both
-from penncloud.services.base.records import RowCache, valid_until
+from penncloud.services.base.records import RowCache, name_of, valid_until
 from penncloud.services.base.rights import Read
 from penncloud.services.files.home.addresses import Address, address_of, addresses_of, parse_address
 from penncloud.services.files.home.favourites import Favourites
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.latest import with_edits
-from penncloud.services.files.home.sorting import list_sorted
+from penncloud.services.files.home.sorting import ListOrder, list_sorted
+from penncloud.services.files.pdf_forms import can_fill_in
 from penncloud.services.files.shares.shares import Shares
 from penncloud.services.files.tree.entries import (
     ROOT,
+    VISITOR,
     Entry,
     FilesError,
     Folder,
@@ -33,7 +35,6 @@ from penncloud.services.files.tree.entries import (
     Use,
     stored_id,
 )
-from penncloud.services.files.tree.index import Order
 from penncloud.services.files.tree.paths import DOWNLOAD
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.sheets.spreadsheets import kind_of
@@ -50,6 +51,7 @@ from penncloud.web.files._entries import (
     breadcrumbs,
     describe,
     is_gallery,
+    list_in_requested_order,
     names_of,
     requested_warning,
     shows_hidden,
@@ -57,6 +59,7 @@ from penncloud.web.files._entries import (
     url_of,
     wants_hidden,
 )
+from penncloud.web.files._pdf import pdf_page
 from penncloud.web.files._previews import requested_preview
 from penncloud.web.files.documents import user_editor
 from penncloud.web.files.word import user_word_page
@@ -77,6 +80,7 @@ class _Item(msgspec.Struct, gc=False):
     is_starred: bool
     stored_by: str
     owner_name: str = ""
+    author_name: str = ""
 
     def described(self) -> dict[str, Any]:
         described = describe(
@@ -88,7 +92,7 @@ class _Item(msgspec.Struct, gc=False):
         )
         if self.owner_name:
             described["owner_name"] = self.owner_name
-        return described
+        return described | {"author_name": self.author_name}
 
 
 @frozen
@@ -99,6 +103,7 @@ class _Page:
     denied: tuple[Use, ...]
     rows: Markup
     cursor: str
+    order: ListOrder
     is_gallery: bool
 
 
@@ -143,6 +148,10 @@ class FolderPages(FilePages):
         folder = tuple(names_of(path)[:-1])
         [address] = await addresses_of(home.places, [found])
         file = describe(found, folder, stored_by=address.owner)
+        if can_fill_in(found):
+            file["fill"] = f"{file['url']}?edit=1"
+            if request.query.text("edit", ""):
+                return pdf_page(self._context, request, found, address, file_url=file["url"])
         # Programs get the viewer, whose page has the text.
         is_browser = "text/html" in (request.getHeader("accept") or "")
         if file["is_document"] and is_browser and request.query.text("open", ""):
@@ -170,7 +179,7 @@ class FolderPages(FilePages):
             return found
         place = await home.places.place(found.id)
         owner, start = place.tree.user, request.query.text("from", "")
-        items, cursor = await self._list(request, home, found, owner, start)
+        items, cursor, order = await self._list(request, home, found, owner, start)
         crumbs, rows = _crumbs(found, owner), await self._render(items)
         return _Page(
             folder=found,
@@ -179,6 +188,7 @@ class FolderPages(FilePages):
             denied=place.denied,
             rows=rows,
             cursor=cursor,
+            order=order,
             is_gallery=_is_gallery(found, items),
         )
 
@@ -199,7 +209,6 @@ class FolderPages(FilePages):
 
     def _respond(self, request: WebRequest, page: _Page, warning: str) -> bytes:
         shows_hidden(request)  # sets the cookie
-        order, is_descending = _order(request)
         return self._context.page(
             request,
             "files/folder.html",
@@ -213,8 +222,9 @@ class FolderPages(FilePages):
             is_gallery=page.is_gallery,
             shows_tiles=shows_tiles(request, in_gallery=page.is_gallery),
             first_page=not request.query.text("from", ""),
-            order=order,
-            is_descending=is_descending,
+            order=page.order,
+            is_order_chosen=bool(request.query.text("sort", "")),
+            is_descending=_is_descending(request),
             # An id for each deleted entry, after a form without scripts.
             trashed=request.query.all("trashed"),
             max_upload_bytes=self._context.config.max_upload_bytes,
@@ -231,20 +241,20 @@ class FolderPages(FilePages):
         cursor: str,
         *,
         limit: int = PAGE_ENTRIES,
-    ) -> tuple[list[_Item], str]:
-        """Return entries of a folder in the requested order, and the cursor for the next ones or ""."""
-        order, is_descending = _order(request)
+    ) -> tuple[list[_Item], str, ListOrder]:
+        """Return entries of a folder, the cursor for the next ones or "", and their order."""
         stars = Favourites(home.own)
-        listing, (shared_ids, _) = await both(
-            list_sorted(
-                home,
-                folder.id,
-                order,
-                descending=is_descending,
-                cursor=cursor or None,
-                limit=limit,
-                with_hidden=wants_hidden(request),
-            ),
+        read = partial(
+            list_sorted,
+            home,
+            folder.id,
+            descending=_is_descending(request),
+            cursor=cursor or None,
+            limit=limit,
+            with_hidden=wants_hidden(request),
+        )
+        (order, listing), (shared_ids, _) = await both(
+            list_in_requested_order(request, read, is_root=folder.id == ROOT),
             both(self._shared_ids(home, folder.id), stars.load(())),
         )
         await stars.load(listing.entries)
@@ -263,7 +273,20 @@ class FolderPages(FilePages):
         people = await self._cloud.people.get_many(each.entry.owner for each in shared)
         for each in shared:
             each.owner_name = people[each.entry.owner].label
-        return items, listing.cursor or ""
+        await self._name_authors(request, items)
+        return items, listing.cursor or "", order
+
+    async def _name_authors(self, request: WebRequest, items: list[_Item]) -> None:
+        """Name who has last changed each file, unless that was the user."""
+        authors = {each.entry.author for each in items if each.entry.author}
+        me = request.login.name
+        if all(name_of(each) == me for each in authors):
+            return
+        people = await self._cloud.people.identify(authors - {VISITOR})
+        labels = {key: each.label for key, each in people.items() if each.name != me}
+        labels[VISITOR] = translate(tr("a visitor"))
+        for each in items:
+            each.author_name = labels.get(each.entry.author, "")
 
     async def _shared_ids(self, home: Home, folder_id: str) -> frozenset[str]:
         """Return the ids of the user's shared files and folders, or the team's inside a team folder."""
@@ -280,7 +303,7 @@ class FolderPages(FilePages):
         shows_hidden(request)  # sets the cookie
         place = await home.places.place(folder.id)
         owner, start = place.tree.user, query.text("cursor", "")
-        items, cursor = await self._list(request, home, folder, owner, start, limit=limit)
+        items, cursor, order = await self._list(request, home, folder, owner, start, limit=limit)
         return json_response(
             request,
             {
@@ -290,6 +313,7 @@ class FolderPages(FilePages):
                 "crumbs": _crumbs(folder, owner),
                 "entries": [each.described() async for each in paced(request.environment, items)],
                 "cursor": cursor,
+                "sort": order,
                 "is_gallery": _is_gallery(folder, items),
             },
         )
@@ -327,10 +351,5 @@ def _size_bytes(found: _Page | Entry) -> int:
     return sum(each.__sizeof__() for each in texts) + 500 * found.folder.depth
 
 
-def _order(request: WebRequest) -> tuple[Order, bool]:
-    """Return a folder's sort key, and whether the order is descending."""
-    orders: dict[str, Order] = {"": "name", "name": "name", "size": "size", "modified": "modified"}
-    order = orders.get(request.query.text("sort", ""))
-    if order is None:
-        raise WebError(400, tr("Files can be sorted by name, size and modified."))
-    return order, request.query.text("order", "") == "descending"
+def _is_descending(request: WebRequest) -> bool:
+    return request.query.text("order", "") == "descending"

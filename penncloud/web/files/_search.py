@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_right
+from datetime import datetime
 from typing import Final
 
 from attrs import evolve
@@ -14,13 +15,16 @@ from penncloud.services.files.home.favourites import Favourites
 from penncloud.services.files.home.searches import recent_files, search_names
 from penncloud.services.files.home.sorting import list_sorted
 from penncloud.services.files.tree.entries import ROOT
-from penncloud.services.files.word_search import search_files
+from penncloud.services.files.word_search import Hits, search_files
 from penncloud.services.formats.collation import name_order
 from penncloud.services.formats.media_types import media_type
 from penncloud.web.core.application import json_response, see_other
+from penncloud.web.core.errors import sentence
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.time_zones import time_zone
 from penncloud.web.files._arguments import existing_entry, read_arguments
 from penncloud.web.files._entries import FilePages, describe_found
+from penncloud.web.files._search_filters import filter_menus
 
 _MAX_SHOWN: Final = 200  # by the picker
 _PAGE_STARS: Final = 500
@@ -39,12 +43,12 @@ class SearchPages(FilePages):
             query = parse_search(text)
         except BadQuery:
             query = SearchQuery(text)  # Names can still match.
-        found = await search_files(
-            self._context.cloud.files,
-            request.login.name,
-            evolve(query, is_for_page=True),
-            _MAX_RESULTS,
-        )
+        query = evolve(query, is_for_page=True)
+        try:
+            found = await search_files(self._cloud.files, request.login.name, query, _MAX_RESULTS)
+        except BadQuery as error:
+            found = Hits((), note=sentence(error))
+        today = datetime.fromtimestamp(self._context.environment.now(), time_zone(request))
         entries = await describe_found(
             self._home(request), [(x.folder, x.entry) for x in found.hits]
         )
@@ -56,6 +60,7 @@ class SearchPages(FilePages):
             path="/files",
             query=text,
             entries=entries,
+            menus=filter_menus(query, found, today.year),
             has_more=found.has_more,
             note=found.note,
             has_contents=self._context.cloud.cluster.search_file_contents,

@@ -40,6 +40,7 @@ _LABELS: Final[dict[str, str | Shown]] = {
     "access": Shown(tr("Visitors can"), lambda access: FOLDER_ACCESS.get(access, access)),
     "edit_xlsx": tr("Visitors who can edit text files can also edit xlsx files"),
     "edit_docx": tr("Visitors who can edit text files can also edit docx files"),
+    "edit_pdf": tr("Visitors who can edit text files can also edit PDF files"),
     **LIMIT_LABELS,
     **EDIT_LABELS,
 }
@@ -80,6 +81,7 @@ def _link_values(link: Link, entry: Entry) -> dict[str, Any]:
     if entry.is_folder:
         values["edit_xlsx"] = link.can_edit_xlsx
         values["edit_docx"] = link.can_edit_docx
+        values["edit_pdf"] = link.can_edit_pdf
     return values
 
 
@@ -143,6 +145,7 @@ class ShareEdit:
             can_edit=merged["access"] in ("edit", "add-edit"),
             can_edit_xlsx=merged["edit_xlsx"],
             can_edit_docx=merged["edit_docx"],
+            can_edit_pdf=merged["edit_pdf"],
         )
         keeps_password = merged["password"] == link.password_hash
         saved = await self._sharing.change_link(
@@ -158,7 +161,7 @@ class ShareEdit:
         if "password" in typed:
             typed["password"] = saved.access.password_hash
         if not self._entry.is_folder:
-            del typed["edit_xlsx"], typed["edit_docx"]  # They are no choices there.
+            del typed["edit_xlsx"], typed["edit_docx"], typed["edit_pdf"]  # no choices there
         return self._next_base(typed)
 
     def _typed_share(self) -> dict[str, Any]:
@@ -174,6 +177,7 @@ class ShareEdit:
             "access": form.text("access", "view"),
             "edit_xlsx": bool(form.text("edit_xlsx", "")),
             "edit_docx": bool(form.text("edit_docx", "")),
+            "edit_pdf": bool(form.text("edit_pdf", "")),
             "label": form.text("label", ""),
         }
 

@@ -15,9 +15,11 @@ from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.parts import Parts
 from penncloud.services.base.rights import Edit, Read
+from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.home.latest import with_edits
 from penncloud.services.files.home.notes import MAX_NOTE_BYTES
 from penncloud.services.files.home.sorting import list_for_visitor
+from penncloud.services.files.pdf_forms import can_fill_in
 from penncloud.services.files.shares.links import (
     NoSuchLink,
     OpenLink,
@@ -27,6 +29,7 @@ from penncloud.services.files.sharing import VISITORS, NotYours
 from penncloud.services.files.tree.entries import Entry, FilesError, Folder, share_of
 from penncloud.services.files.tree.lookups import find_twins
 from penncloud.services.files.writing.uploads import Uploads
+from penncloud.services.formats.media_types import is_pdf
 from penncloud.services.formats.natural_order import natural_key
 from penncloud.services.identity.links.link import last_day_of
 from penncloud.services.identity.user_names import AmbiguousNames
@@ -47,10 +50,12 @@ from penncloud.web.files._entries import (
     category,
     describe,
     is_gallery,
+    list_in_requested_order,
     names_of,
     shows_tiles,
     url_of,
 )
+from penncloud.web.files._pdf import pdf_page
 from penncloud.web.files._previews import requested_preview
 from penncloud.web.files._share_edits import (
     EDIT_LABELS,
@@ -188,6 +193,7 @@ class ShareDialog(FilePages):
             entry=entry,
             is_text=_is_text(entry) or _has_office_editor(self._cloud.parts, entry),
             is_docx=is_word_file(entry.name),
+            is_pdf=is_pdf(entry.name),
             is_xlsx=kind_of(entry.name) == "xlsx",
             folder_url=url_of(folder.names),
             address=origin + await home.address(entry),
@@ -243,6 +249,7 @@ def _options(form: Form) -> Options:
         can_edit=form.text("access", "") in ("edit", "add-edit"),
         can_edit_xlsx=bool(form.text("edit_xlsx", "")),
         can_edit_docx=bool(form.text("edit_docx", "")),
+        can_edit_pdf=bool(form.text("edit_pdf", "")),
     )
 
 
@@ -320,6 +327,11 @@ class LinkPages(FilePages):
         opens_editor = "edit" in file and not opened.entry.is_folder
         close_url = f"{folder_url}?edit=0" if opens_editor else folder_url
         edit = request.query.text("edit", "")
+        if "fill" in file and edit == "1":
+            address, token = Address(opened.owner, entry.id), opened.link.token
+            return pdf_page(
+                self._context, request, entry, address, file_url=file["url"], token=token
+            )
         page = visitor_word_page if is_word_file(entry.name) else guest_editor
         editor = partial(page, self._context, request, opened, entry, close_url)
         if edit == "1":
@@ -347,7 +359,8 @@ class LinkPages(FilePages):
         self, request: WebRequest, opened: OpenLink[Read], folder: Folder, entry: Entry
     ) -> bytes:
         cursor = request.query.text("from", "") or None
-        listing = await list_for_visitor(opened, entry, cursor, _PAGE_ENTRIES)
+        read = partial(list_for_visitor, opened, entry, cursor=cursor, limit=_PAGE_ENTRIES)
+        order, listing = await list_in_requested_order(request, read)
         entries = paced(self._context.environment, listing.entries)
         in_gallery = is_gallery(listing.entries)
         values = await self._page_values(
@@ -362,6 +375,7 @@ class LinkPages(FilePages):
                 for depth, name in enumerate(folder.names)
             ],
             cursor=listing.cursor,
+            order=order,
             is_gallery=in_gallery,
             shows_tiles=shows_tiles(request, in_gallery=in_gallery),
         )
@@ -393,6 +407,9 @@ def _describe(
     path = (*names, entry.name) if opened.entry.is_folder else ()
     url = _url(opened, path)
     described = describe(entry, tuple(names), url)
+    if is_pdf(entry.name):
+        can_fill = opened.link.lets_edit(entry) and can_fill_in(opened.link.seen(entry))
+        return described | ({"fill": f"{url}?edit=1"} if can_fill else {})
     # The editor of Word files needs the whole file, which is a download.
     is_withheld = opened.link.hides_download and is_word_file(entry.name)
     if opened.link.lets_edit(entry) and _has_office_editor(parts, entry) and not is_withheld:
@@ -404,9 +421,11 @@ def _describe(
 
 
 def _has_office_editor(parts: Parts, entry: Entry) -> bool:
-    """Return whether a file is a spreadsheet or a Word file, and its editor is turned on."""
+    """Return whether a file is a spreadsheet, a Word file or a PDF file, and its editor is turned on."""
     if entry.is_folder:
         return False
+    if is_pdf(entry.name):
+        return True
     if is_word_file(entry.name):
         return parts.is_on("word")
     return parts.is_on("spreadsheets") and bool(kind_of(entry.name))

@@ -87,8 +87,7 @@ export class Folders extends EventTarget {
   #address(crumbs) {
     const { page } = crumbs.at(-1);
     const { sort, order } = this.#listing.order;
-    const isUsual = sort === "name" && order === "ascending";
-    return isUsual ? page : `${page}${page.includes("?") ? "&" : "?"}${new URLSearchParams({ sort, order })}`;
+    return this.#listing.isOrderChosen ? `${page}${page.includes("?") ? "&" : "?"}${new URLSearchParams({ sort, order })}` : page;
   }
 
   #record() {

@@ -23,6 +23,7 @@ export class Listing extends EventTarget {
     this.folder = root.dataset.folder;
     this.cursor = root.dataset.cursor;
     this.headings = [...root.querySelectorAll("th[data-sort]")];
+    this.isOrderChosen = "orderChosen" in root.dataset; // Otherwise the server chooses it for each folder.
     this.table = root.querySelector("[data-listing]");
     this.empty = root.querySelector("[data-empty]");
     this.more = root.querySelector("[data-more]");
@@ -92,13 +93,18 @@ export class Listing extends EventTarget {
     return { sort: current.dataset.sort, order: current.ariaSort };
   }
 
+  showOrder({ sort, order = "ascending" }) {
+    for (const each of this.headings) {
+      each.ariaSort = each.dataset.sort === sort ? order : null;
+    }
+  }
+
   /** Sort by a column. If the files are already sorted by it, reverse their order. */
   sort(heading) {
     const { sort, order } = this.order;
-    const isDescending = sort === heading.dataset.sort ? order === "ascending" : heading.dataset.sort !== "name";
-    for (const each of this.headings) {
-      each.ariaSort = each === heading ? (isDescending ? "descending" : "ascending") : null;
-    }
+    const isDescending = sort === heading.dataset.sort ? order === "ascending" : ["size", "modified"].includes(heading.dataset.sort);
+    this.showOrder({ sort: heading.dataset.sort, order: isDescending ? "descending" : "ascending" });
+    this.isOrderChosen = true;
     this.kept.clear();
     this.startOver();
     this.isLoaded = false;
@@ -120,7 +126,7 @@ export class Listing extends EventTarget {
         body.style.containIntrinsicBlockSize = `auto ${height}px`;
       }
       const rights = { is_read_only: "readOnly" in this.root.dataset, denied: this.root.dataset.denied.split(" ") };
-      this.kept.set(this.folder, { bodies, rights, cursor: this.cursor, isGallery: Boolean(this.table.closest(".gallery")) });
+      this.kept.set(this.folder, { bodies, rights, cursor: this.cursor, order: this.order, isGallery: Boolean(this.table.closest(".gallery")) });
     }
     const kept = this.kept.get(folder);
     this.kept.delete(folder);
@@ -132,6 +138,7 @@ export class Listing extends EventTarget {
     this.table.replaceChildren(this.table.tHead, ...(kept?.bodies ?? []));
     if (kept) {
       this.showRights(kept.rights);
+      this.showOrder(kept.order);
       showView(kept.isGallery);
     }
     this.changed();
@@ -150,7 +157,11 @@ export class Listing extends EventTarget {
       const entries = [];
       let page = { cursor: "" };
       do {
-        page = await this.fetch(this.folder, page.cursor, Math.min(wanted - entries.length, MAX_PAGE));
+        const isOrderOpen = !this.isOrderChosen && !this.count && !page.cursor;
+        page = await this.fetch(this.folder, page.cursor, Math.min(wanted - entries.length, MAX_PAGE), isOrderOpen ? {} : this.order);
+        if (isOrderOpen && isCurrent()) {
+          this.showOrder(page);
+        }
         entries.push(...page.entries);
       } while (page.cursor && entries.length < wanted && isCurrent());
       if (isCurrent() && !(this.isLoaded && (this.unconfirmed || edits !== this.edits))) {
@@ -318,9 +329,9 @@ export class Listing extends EventTarget {
     row?.querySelector(".name a").focus(options);
   }
 
-  async fetch(folder, cursor, limit = PAGE) {
+  async fetch(folder, cursor, limit = PAGE, order = this.order) {
     await whenAnswered([folder]); // It may be on its way back from the trash.
-    return getJson(`/file/list?${new URLSearchParams({ folder, cursor, limit, ...this.order })}`);
+    return getJson(`/file/list?${new URLSearchParams({ folder, cursor, limit, ...order })}`);
   }
 
   row(entry) {
@@ -342,6 +353,9 @@ export class Listing extends EventTarget {
     showSharing(row, entry);
     showStar(row, entry.is_starred);
     row.querySelector(".size").textContent = entry.size_text;
+    if (entry.author_name) {
+      row.querySelector(".author").append(Object.assign(document.createElement("bdi"), { textContent: entry.author_name }));
+    }
     showTime(row.querySelector("time"), new Date(entry.modified));
     insertName(row.querySelector('[data-do="more"]'), entry.name);
     showDownload(row, downloadOf(entry));

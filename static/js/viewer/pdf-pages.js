@@ -1,21 +1,20 @@
 // PDF files in the viewer, decoded by pdf.js. Only the pages near the visible ones are drawn.
 
 import { isComposing, tr } from "../core/i18n.js";
-import { AnnotationType, getDocument, GlobalWorkerOptions, PasswordResponses, TextLayer } from "../../vendor/pdfjs/pdf.min.mjs";
+import { AnnotationType, TextLayer } from "../../vendor/pdfjs/pdf.min.mjs";
+import { openPdf } from "../pdf/opening.js";
 import { PageNumber } from "./pdf-page-number.js";
 import { PdfSearch, readText } from "./pdf-search.js";
+import { present } from "./presenting.js";
 
-const VENDOR = new URL("../../vendor/pdfjs/", import.meta.url).href;
-GlobalWorkerOptions.workerSrc = `${VENDOR}pdf.worker.min.mjs`;
 // Browsers limit the size of a canvas.
 const MAX_PIXELS = 16_000_000;
 const REDRAW_MS = 150;
 
 /** Show the file with the `url` or `data` of `source` in `stage`, and the `tools` for page numbers and the search. Throws if it is damaged. */
 export async function showPdf(stage, source, tools) {
-  const task = getDocument({ ...source, wasmUrl: `${VENDOR}wasm/`, disableAutoFetch: true });
   const form = stage.querySelector("[data-pdf-password]");
-  task.onPassword = (answer, reason) => askForPassword(form, answer, reason === PasswordResponses.INCORRECT_PASSWORD);
+  const task = openPdf(source, form);
   // The size changes when another file is shown, also while this one waits for its password.
   const leaving = new ResizeObserver(() => {
     if (!stage.isConnected) {
@@ -45,6 +44,12 @@ export async function showPdf(stage, source, tools) {
   const number = new PageNumber(tools.querySelector("[data-pdf-number]"), stage, pages.children, visible);
   const search = new PdfSearch(tools.querySelector("[data-pdf-search]"), file, pages.children, () => number.value - 1);
   tools.hidden = false;
+  const presentButton = stage.parentElement.querySelector("[data-pdf-present]");
+  presentButton.disabled = false;
+  presentButton.addEventListener("click", async () => {
+    const last = await present(file, number.value, stage.parentElement.querySelector(".presenting"));
+    pages.children[last - 1].scrollIntoView();
+  });
   tools.addEventListener("keydown", (event) => {
     if (event.key === "Escape" && !isComposing(event)) {
       event.preventDefault();
@@ -90,21 +95,6 @@ export async function showPdf(stage, source, tools) {
     redrawing = setTimeout(() => visible.forEach((page) => update(page).catch(() => {})), REDRAW_MS);
   });
   resizing.observe(pages);
-}
-
-/** Show the form, and call `answer` with the password. It stays in the browser. */
-function askForPassword(form, answer, wasWrong) {
-  const field = form.querySelector("input");
-  form.hidden = false;
-  form.querySelector("[role=alert]").textContent = wasWrong ? tr("Incorrect password.") : "";
-  field.ariaInvalid = String(wasWrong);
-  field.focus();
-  field.select();
-  form.onsubmit = (event) => {
-    event.preventDefault();
-    form.onsubmit = (again) => again.preventDefault();
-    answer(field.value);
-  };
 }
 
 /** Return the `parts` of a page: its picture, its text, which can be selected, and its links. The `spans` show the text's `items`. */

@@ -47,6 +47,25 @@ async def pieces(content: bytes) -> AsyncGenerator[bytes]:
         yield content[start : start + 500_000]
 
 
+def pdf_with_pages(pages: list[list[str]]) -> bytes:
+    """Return a PDF file with these lines on its pages."""
+    kids = " ".join(f"{4 + 2 * index} 0 R" for index in range(len(pages)))
+    objects = [
+        "<</Type/Catalog/Pages 2 0 R>>",
+        f"<</Type/Pages/Kids[{kids}]/Count {len(pages)}>>",
+        "<</Type/Font/Subtype/Type1/BaseFont/Helvetica/Encoding/WinAnsiEncoding>>",
+    ]
+    for lines in pages:
+        text = "BT /F1 24 Tf 30 TL 50 400 Td " + " ".join(f"({each}) '" for each in lines) + " ET"
+        objects += [
+            f"<</Type/Page/Parent 2 0 R/MediaBox[0 0 600 800]/Contents {len(objects) + 2} 0 R"
+            "/Resources<</Font<</F1 3 0 R>>>>>>",
+            f"<</Length {len(text)}>> stream\n{text}\nendstream",
+        ]
+    body = "".join(f"{number} 0 obj {each} endobj\n" for number, each in enumerate(objects, 1))
+    return f"%PDF-1.4\n{body}trailer <</Root 1 0 R>>".encode("cp1252")
+
+
 def locked_pdf_file(content, password):
     """Return `pdf_file`, encrypted with revision 2 of the standard security handler."""
 

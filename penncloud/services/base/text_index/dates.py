@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import calendar
+import math
 import re
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import date, datetime, timedelta, tzinfo
 from functools import reduce
@@ -16,6 +18,7 @@ from penncloud.platform.i18n.catalogues import ENGLISH
 from penncloud.platform.i18n.locales import find_region
 from penncloud.services.formats.folding import fold
 
+DATE_FILTERS: Final = ("before", "after", "since", "until", "on", "older_than", "newer_than")
 _MONTHS: Final = (
     "january february march april may june july august september october november december"
 )
@@ -43,6 +46,24 @@ _SENT: Final = (
 
 class BadDate(PennCloudError):
     """The text is no date, or can mean several. The message is shown to the user."""
+
+
+def filtered_period(
+    filters: Mapping[str, Sequence[str]], zone: tzinfo, now_s: float, locale: Locale
+) -> tuple[float, float]:
+    """Return the start and the end of the time that all `DATE_FILTERS` of a query allow. Raises BadDate."""
+    start_s, end_s = -math.inf, math.inf
+    for name in DATE_FILTERS:
+        for text in map(fold, filters.get(name, ())):
+            if name.endswith("_than"):
+                first_s = last_s = time_ago(text, zone, now_s)
+            else:
+                first_s, last_s = parse_period(text, zone, now_s, locale)
+            if name in ("after", "since", "on", "newer_than"):
+                start_s = max(start_s, first_s)
+            if name in ("before", "until", "on", "older_than"):
+                end_s = min(end_s, first_s if name == "before" else last_s)
+    return start_s, end_s
 
 
 def parse_period(

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 import unicodedata
 from bisect import bisect_left, bisect_right
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from itertools import accumulate
 from typing import Any, Final
 
@@ -139,6 +139,24 @@ def parse_search(text: str) -> SearchQuery:
     if len(wanted) + len(excluded) + sum(map(len, filters.values())) > MAX_WORDS:
         raise BadQuery(tr("A search can have at most {limit} words.", limit=MAX_WORDS))
     return SearchQuery(text, [*wanted], [*wanted.values()], excluded, filters)
+
+
+def without_filters(text: str, names: Collection[str]) -> str:
+    """Remove the filters with these names from the text of a query."""
+    for part in reversed(list(_PART.finditer(text.translate(_NARROW)))):
+        if (part["filter"] or "").lower() in names:
+            text = text[: part.start()] + text[part.end() :].lstrip()
+    return text
+
+
+def quoted(value: str) -> str:
+    """Return a filter's value as it has to be typed, with quotation marks if it needs them."""
+    if value.split() == [value] and value[0] not in QUOTES:
+        return value
+    for opening, closing in QUOTES.items():
+        if not set(closing).intersection(value):
+            return f"{opening}{value}{closing[0]}"
+    return value
 
 
 def highlight(text: str, query: SearchQuery) -> list[tuple[str, bool]]:

@@ -1,4 +1,4 @@
-"""Width and height of an owner's photos, with which apps lay out a gallery before they load it.
+"""Width and height of an owner's photos, with which apps lay out a gallery, and when each was taken.
 
 A job measures them in a confined process. They are kept in one row, so a listing reads many with one request.
 The job follows the records of uploads and changes. It also scans all photos and all stored sizes: at first,
@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.stored import Stored
 from penncloud.services.base.blobs import CHUNK_BYTES, is_lost
-from penncloud.services.base.records import RowKind, json_of
+from penncloud.services.base.records import RowKind, json_of, valid_until
 from penncloud.services.base.rights import Read
 from penncloud.services.files.contents.pictures import MAX_SOURCE_BYTES
 from penncloud.services.files.contents.texts import by_author, is_open
@@ -33,6 +33,7 @@ from penncloud.services.files.tree.following import (
 )
 from penncloud.services.files.tree.index import MEDIA, latest_location
 from penncloud.services.files.tree.lookups import Locator, read_entries
+from penncloud.services.files.tree.rows import INDEXING
 from penncloud.services.files.tree.temporary_names import is_finder_name
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.formats.media_types import media_type
@@ -48,11 +49,14 @@ _BATCH_BYTES: Final = 32 * CHUNK_BYTES
 
 _Side = Annotated[int, msgspec.Meta(ge=1, le=2**32)]
 Size = tuple[_Side, _Side]
+# A size and a time, see `image_sizes`.
+_Facts = tuple[Size, Annotated[int, msgspec.Meta(ge=-(2**38), le=2**38)]]
 
 
 class _Measured(Stored, frozen=True):
     blob: str
     size: Size | None  # None: the content cannot be read
+    taken: int | None = None  # Unix seconds; 0: the photo does not tell; None: 0.8 has not looked
 
 
 class _Progress(Stored, frozen=True):
@@ -65,6 +69,7 @@ class _Progress(Stored, frozen=True):
     photo_scan: str | None = ""
     size_scan: str | None = ""
     photos: int = 0  # that the scan has seen
+    has_times: bool = False  # The scans of 0.8 did not read when photos were taken.
 
     @property
     def next_scan(self) -> float:
@@ -79,7 +84,9 @@ PHOTO_SIZE_ROWS: Final = RowKind(
     "photo-sizes/{owner}", "Width and height of an owner's photos. They can be measured again."
 )
 _SIZES: Final = PHOTO_SIZE_ROWS.columns(
-    "size/ID", json_of(_Measured), "the blob of a file, and its upright size in pixels or null"
+    "size/ID",
+    json_of(_Measured),
+    "the blob of a file, its upright size in pixels or null, and when it was taken",
 )
 _PROGRESS: Final = PHOTO_SIZE_ROWS.column(
     "progress",
@@ -106,9 +113,17 @@ class PhotoSizes:
 
     async def get(self, photos: Sequence[Entry]) -> dict[str, Size | None]:
         """Return the upright sizes by id, without the photos that have not been measured yet."""
+        return {key: each.size for key, each in (await self._read(photos)).items()}
+
+    async def times_taken(self, photos: Sequence[Entry]) -> dict[str, int]:
+        """Like `get`, for the times at which photos were taken. 0 means that a photo does not tell."""
+        measured = await self._read(photos)
+        return {key: each.taken for key, each in measured.items() if each.taken is not None}
+
+    async def _read(self, photos: Sequence[Entry]) -> dict[str, _Measured]:
         stored = await self._row.get_many([_SIZES[each.id] for each in photos])
         return {
-            photo.id: measured.size
+            photo.id: measured
             for photo, measured in zip(photos, stored, strict=True)
             if measured and measured.blob == photo.blob.id
         }
@@ -119,6 +134,12 @@ class PhotoSizes:
         return stored.positions if stored else None
 
     async def report_missing(self) -> None:
+        """Request the job, because a listing has photos that are not measured."""
+        valid_until(0)  # The request can be lost.
+        await self._hasten_scan()
+        await self._tree.storage.common.jobs.report_change(INDEXING, self._tree.user)
+
+    async def _hasten_scan(self) -> None:
         """Shorten the wait for the next scan, unless the job has work that may bring a missing size."""
         stored = await self._row.read(_PROGRESS)
         progress = stored.value
@@ -150,13 +171,14 @@ class PhotoSizes:
         if advanced == progress:
             return None
         photos = [each for each in files if each.is_own_file and is_photo(each)]
-        known = await self.get(photos)
+        known = await self.times_taken(photos)
         new = [each for each in photos if each.id not in known]
         batch = _first_batch(new)
         operations: list[SubOperation] = [_SIZES[each].delete() for each in gone]
         for group in by_author(batch):
-            for photo, size in zip(group, await self._measure(renderer, group), strict=True):
-                operations.append(_SIZES[photo.id].put(_Measured(photo.blob.id, size)))
+            for photo, facts in zip(group, await self._measure(renderer, group), strict=True):
+                size, taken = facts or (None, 0)
+                operations.append(_SIZES[photo.id].put(_Measured(photo.blob.id, size, taken)))
         reached = advanced if len(batch) == len(new) else progress
         operations.append(_PROGRESS.put(reached))
         await self._row.mutate(operations)
@@ -171,13 +193,14 @@ class PhotoSizes:
     async def _read_progress(self) -> _Progress:
         """Return the stored progress, or a new one if the next scans are due."""
         tree, stored = self._tree, await self._row.get(_PROGRESS)
-        if stored and (stored.size_scan is not None or tree.now() < stored.next_scan):
-            return stored
+        usable = stored if stored and stored.has_times else None
+        if usable and (usable.size_scan is not None or tree.now() < usable.next_scan):
+            return usable
         version = (await tree.root()).tree_version
-        if stored and stored.tree_version == version:
-            return stored
+        if usable and usable.tree_version == version:
+            return usable
         positions = stored.positions if stored else await last_positions(tree)
-        return _Progress(*positions.stored, tree.now(), version)
+        return _Progress(*positions.stored, tree.now(), version, has_times=True)
 
     async def _next_files(self, progress: _Progress) -> tuple[list[Entry], list[str], _Progress]:
         """Return files to look at, the ids of deleted ones, and the progress afterwards."""
@@ -200,7 +223,7 @@ class PhotoSizes:
             progress = replace(progress, size_scan=last)
         return list(filter(None, await read_entries(tree, locations))), gone, progress
 
-    async def _measure(self, renderer: Renderer, photos: Sequence[Entry]) -> list[Size | None]:
+    async def _measure(self, renderer: Renderer, photos: Sequence[Entry]) -> list[_Facts | None]:
         sizes = await self._render(renderer, photos, CHUNK_BYTES)
         for number, photo in enumerate(photos):
             if sizes[number] is None and CHUNK_BYTES < photo.size <= MAX_SOURCE_BYTES:
@@ -209,7 +232,7 @@ class PhotoSizes:
 
     async def _render(
         self, renderer: Renderer, photos: Sequence[Entry], max_bytes: int
-    ) -> list[Size | None]:
+    ) -> list[_Facts | None]:
         try:
             request = self._request(photos, max_bytes)
             return _decode(
@@ -240,10 +263,10 @@ def _first_batch(photos: Sequence[Entry]) -> Sequence[Entry]:
     return photos[: sum(total <= _BATCH_BYTES for total in totals)]
 
 
-def _decode(output: bytes, count: int) -> list[Size | None]:
+def _decode(output: bytes, count: int) -> list[_Facts | None]:
     """Parse the measuring process's output, and validate it, since an image may have hijacked it."""
     with suppress(msgspec.DecodeError):
-        sizes = msgspec.msgpack.decode(output, type=list[Size | None])
+        sizes = msgspec.msgpack.decode(output, type=list[_Facts | None])
         if len(sizes) == count:
             return sizes
     raise CannotRender("this file is damaged")

@@ -2,6 +2,7 @@
 
 A page of a large folder reads its range of the `index`, and then its own entries. The sizes and times of
 subfolders and of files that others share are not in the index, so a page by size or time reads all of these.
+The times at which photos were taken are in no index either, so a page in that order reads the whole folder.
 
 The index has one order for all languages. Only folders up to `MAX_COLLATED` follow the reader's alphabet.
 """
@@ -9,9 +10,9 @@ The index has one order for all languages. Only folders up to `MAX_COLLATED` fol
 from __future__ import annotations
 
 import heapq
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import suppress
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, Literal, NamedTuple
 
 import msgspec
 from attrs import define, field
@@ -19,6 +20,7 @@ from attrs import define, field
 from penncloud.platform.i18n import tr
 from penncloud.services.base.records import Span
 from penncloud.services.base.rights import Read, Right
+from penncloud.services.files.contents.photo_sizes import PhotoSizes, is_photo
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.places import Place, Places
 from penncloud.services.files.shares.links import OpenLink
@@ -50,12 +52,15 @@ from penncloud.services.formats.collation import is_collated, name_order
 # Entries that a page can read to sort them. This takes about a second.
 MAX_SORTED: Final = 100_000
 MAX_COLLATED: Final = 500
+# A larger folder is sorted by the time of the last change instead of the time taken.
+MAX_BY_TIME_TAKEN: Final = 5000
 # In the key of a cursor for the reader's alphabet, this stands before the name.
 _COLLATED: Final = b" //"
 _BLOCK_ENTRIES: Final = 250
 # Reverses the order of bytes.
 _INVERTED: Final = bytes(range(255, -1, -1))
 _Filter = Callable[[Entry | Location], bool]
+ListOrder = Order | Literal["taken"]
 
 
 class TooManyToSort(FilesError):
@@ -76,7 +81,7 @@ class _Position(NamedTuple):
 async def list_sorted(
     home: Home,
     folder_id: str,
-    order: Order,
+    order: ListOrder,
     *,
     descending: bool = False,
     cursor: str | None = None,
@@ -92,7 +97,8 @@ async def list_sorted(
     return await _Page(
         places=home.places,
         place=place,
-        order=order,
+        order="modified" if order == "taken" else order,
+        prefers_time_taken=order == "taken",
         descending=descending,
         cursor=cursor,
         limit=limit,
@@ -101,14 +107,15 @@ async def list_sorted(
 
 
 async def list_for_visitor(
-    opened: OpenLink[Read], folder: Entry, cursor: str | None, limit: int
+    opened: OpenLink[Read], folder: Entry, order: ListOrder, *, cursor: str | None, limit: int
 ) -> Listing:
-    """Like `list_sorted` by name, for a folder that a link leads to."""
+    """Like `list_sorted`, for a folder that a link leads to."""
     place = Place(opened.tree, folder.id, right=Right.READ)
     return await _Page(
         places=None,
         place=place,
-        order="name",
+        order="modified" if order == "taken" else order,
+        prefers_time_taken=order == "taken",
         descending=False,
         cursor=cursor,
         limit=limit,
@@ -128,6 +135,7 @@ class _Page:
     _places: Places | None  # None for a visitor, with whom nobody shares
     _place: Place[Read]
     _order: Order
+    _prefers_time_taken: bool  # of a photo, to the time of its last change
     _descending: bool
     _cursor: str | None
     _limit: int
@@ -135,9 +143,13 @@ class _Page:
     # The first entries that have been read, in their order. One more tells that there is another page.
     _chosen: list[tuple[_Position, Entry]] = field(factory=list)
     _collate: Callable[[str], bytes] | None = None
+    _times_taken: dict[str, int] = field(factory=dict)  # by id
 
     async def read(self) -> Listing:
         place, cursor = self._place, self._cursor
+        if self._prefers_time_taken:
+            with suppress(TooManyToSort):
+                return await self._read_by_time_taken()
         if cursor is None:
             # Most folders fit on one page, which then takes one request.
             collate = name_order() if is_collated() else None
@@ -169,13 +181,31 @@ class _Page:
 
     async def _read_all(self, kind: Kind | None) -> None:
         """Read all entries of a kind, or of both. Raises TooManyToSort."""
+        async for block in self._blocks(kind, MAX_SORTED):
+            await self._add(block)
+
+    async def _read_by_time_taken(self) -> Listing:
+        """Raises TooManyToSort."""
+        blocks = [each async for each in self._blocks(None, MAX_BY_TIME_TAKEN)]
+        measured, is_complete = PhotoSizes(self._place.tree), True
+        for block in blocks:
+            photos = [each for each in block if each.is_own_file and is_photo(each)]
+            self._times_taken = await measured.times_taken(photos)
+            is_complete &= len(self._times_taken) == len(photos)
+            await self._add(block)
+        if not is_complete:
+            await measured.report_missing()
+        return self._listing()
+
+    async def _blocks(self, kind: Kind | None, limit: int) -> AsyncIterator[Sequence[Entry]]:
+        """Yield all entries of a kind, or of both. Raises TooManyToSort after `limit` of them."""
         cursor, count = None, 0
         while True:
             block = await self._place.tree.list(self._place.folder_id, cursor, _BLOCK_ENTRIES, kind)
             count += len(block.entries)
-            if count > MAX_SORTED:
+            if count > limit:
                 raise TooManyToSort
-            await self._add(block.entries)
+            yield block.entries
             cursor = block.cursor
             if cursor is None:
                 return
@@ -266,7 +296,8 @@ class _Page:
     def _position(self, entry: Entry) -> _Position:
         number = b""
         if self._order != "name":
-            number = number_key(entry.size if self._order == "size" else entry.modified)
+            time_s = self._times_taken.get(entry.id) or entry.modified
+            number = number_key(entry.size if self._order == "size" else time_s)
         key = name_key(entry.name)
         if self._collate:
             # With the beginning of the key, a request without collation continues near this entry.

@@ -69,6 +69,7 @@ async def export_files(trees: Trees, sheets: Sheets, owner: str) -> AsyncIterato
                 can_edit=link.can_edit,
                 can_edit_xlsx=link.can_edit_xlsx,
                 can_edit_docx=link.can_edit_docx,
+                can_edit_pdf=link.can_edit_pdf,
                 hide_download=link.hides_download,
                 note=link.note,
                 label=link.label,

@@ -96,8 +96,7 @@ class NameSearch:
         A text in quotes counts as one word. Names that start with the first word come first, and
         then those in folders near the root. `with_hidden` includes the Finder's files.
         """
-        text = " ".join(fold(query[:_MAX_QUERY_CHARS]).replace("/", " ").split())
-        words = [each.encode() for pair in _WORD.findall(text) for each in pair if each.strip()]
+        words = [each.encode() for each in name_words(query)]
         if not words:
             return []
         for is_exact in (False, True):
@@ -204,6 +203,12 @@ class NameSearch:
         # Names that exceed the cache displace all others, because each search would read them again.
         size_bytes = min(names.packed.memory_bytes, MAX_KEPT_BYTES - ENTRY_BYTES)
         self._users.put(user, names, size_bytes=size_bytes)
+
+
+def name_words(query: str) -> list[str]:
+    """Return the folded texts that a name has to contain to match `query`."""
+    text = " ".join(fold(query[:_MAX_QUERY_CHARS]).replace("/", " ").split())
+    return [each for pair in _WORD.findall(text) for each in pair if each.strip()]
 
 
 async def _read_changed(

@@ -24,6 +24,7 @@ from penncloud.services.files.tree.entries import VISITOR, Denied, Entry, FilesE
 from penncloud.services.files.tree.rows import FILE_ROWS, POINTER_ROWS
 from penncloud.services.files.tree.tree import Storage, Tree
 from penncloud.services.formats import base64url
+from penncloud.services.formats.media_types import is_pdf
 from penncloud.services.identity.groups import find_owner
 from penncloud.services.identity.links.kinds import LinkKind
 from penncloud.services.identity.links.link import Linked, PublicLink
@@ -46,7 +47,7 @@ class Link(PublicLink, frozen=True):
     `can_add`: they see the folder, and can add files to it.
     `can_edit`: they can change text files in the editor.
     `can_edit_xlsx`: they can also change xlsx files, which the makers of earlier links have not allowed.
-    `can_edit_docx`: the same for Word files.
+    `can_edit_docx`, `can_edit_pdf`: the same for Word files and PDF files.
 
     `token` is not stored. `creator` is set only in a team folder.
     """
@@ -60,12 +61,16 @@ class Link(PublicLink, frozen=True):
     can_edit: Annotated[bool, BOTH] = False
     can_edit_xlsx: Annotated[bool, BOTH] = False
     can_edit_docx: Annotated[bool, BOTH] = False
+    can_edit_pdf: Annotated[bool, BOTH] = False
 
     @property
     def accepts_files(self) -> bool:
         return self.can_upload or self.can_add
 
     def lets_edit(self, file: Entry) -> bool:
+        if is_pdf(file.name):
+            # The previous release leaves `can_edit_pdf` set when it switches editing off.
+            return self.can_edit and self.can_edit_pdf
         if is_word_file(file.name):
             return self.can_edit_docx
         return self.can_edit_xlsx if kind_of(file.name) == "xlsx" else self.can_edit
@@ -90,6 +95,7 @@ class Link(PublicLink, frozen=True):
             can_edit=can_edit,
             can_edit_xlsx=self.can_edit_xlsx and can_edit,
             can_edit_docx=self.can_edit_docx and can_edit,
+            can_edit_pdf=self.can_edit_pdf and can_edit,
         )
 
     def linked(self, owner: str, path: str | None = None) -> Linked[Link]:

@@ -29,6 +29,7 @@ class Options:
     can_edit: bool | UnsetType = UNSET  # of a link
     can_edit_xlsx: bool | UnsetType = UNSET  # of a link
     can_edit_docx: bool | UnsetType = UNSET  # of a link
+    can_edit_pdf: bool | UnsetType = UNSET  # of a link
 
     def change_terms(self, terms: Terms) -> Terms:
         denied = set(terms.denied)
@@ -40,7 +41,8 @@ class Options:
 
     def link_fields(self) -> dict[str, Any]:
         """Return the fields of a `Link` that are changed."""
-        names = "can_add", "can_edit", "can_edit_xlsx", "can_edit_docx", "hides_download"
+        editors = "can_edit", "can_edit_xlsx", "can_edit_docx", "can_edit_pdf"
+        names = "can_add", *editors, "hides_download"
         switches = {name: getattr(self, name) for name in names}
         return {name: x for name, x in switches.items() if x is not UNSET} | self._texts()
 

@@ -55,6 +55,7 @@ class LinkInfo(msgspec.Struct, frozen=True):
     can_edit: bool = False
     can_edit_xlsx: bool = False
     can_edit_docx: bool = False
+    can_edit_pdf: bool = False
 
     @property
     def position(self) -> str:

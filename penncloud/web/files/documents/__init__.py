@@ -15,6 +15,7 @@ from penncloud.web.files.documents._page import (
     guest_editor,
     open_document,
     user_editor,
+    visitor_of,
 )
 from penncloud.web.files.documents._socket import DocumentSockets
 
@@ -25,6 +26,7 @@ __all__ = [
     "mount_documents",
     "open_document",
     "user_editor",
+    "visitor_of",
 ]
 
 

@@ -35,13 +35,18 @@ DOCUMENT_URL: Final = "/file/document/<document_id>"
 
 async def open_document(cloud: Cloud, request: WebRequest, document_id: str) -> Document[Read]:
     """Open a document for the logged-in user or a public link's visitor. Raises WebError, FilesError."""
+    return await cloud.documents.open(await visitor_of(cloud, request), document_id)
+
+
+async def visitor_of(cloud: Cloud, request: WebRequest) -> User | Guest:
+    """Return the logged-in user, or the visitor of the link that a request names. Raises WebError."""
     if token := request.query.text("link", ""):
-        return await cloud.documents.open(await _guest(cloud, request, token), document_id)
+        return await _guest(cloud, request, token)
     session = request.session
     # A page names its user, because somebody else may have logged in since it was opened.
     if session is None or request.query.text("user", session.name) != session.name:
         raise WebError(401, tr("You are logged out. Log in again in another tab to continue."))
-    return await cloud.documents.open(User(session.name), document_id)
+    return User(session.name)
 
 
 async def confirm_login(cloud: Cloud, request: WebRequest) -> None:
