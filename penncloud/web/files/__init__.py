@@ -59,6 +59,7 @@ from penncloud.web.files._shared_with_me import SharedWithMe
 from penncloud.web.files._shares import LinkPages, ShareDialog
 from penncloud.web.files._sheets import mount_sheets
 from penncloud.web.files._teams_api import api as teams_api
+from penncloud.web.files._templates import mount_templates
 from penncloud.web.files._transfers import TransferPages
 from penncloud.web.files._trash import TrashActions
 from penncloud.web.files._tus import Tus
@@ -92,6 +93,7 @@ def mount(app: Application, context: WebContext) -> None:
     api.mount(app, context)
     teams_api.mount(app, context)
     mount_notes(app, context)
+    mount_templates(app, context)
     with context.gates.of("spreadsheets"):
         mount_sheets(app, context)
     with context.gates.of("word"):
