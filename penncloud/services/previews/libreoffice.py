@@ -56,6 +56,7 @@ _PDF_OPTIONS: Final = {
 _FILTERS: Final = {
     "pdf": f"writer_pdf_Export:{json.dumps(_PDF_OPTIONS)}",  # for the documents of all components
     "xlsx": "Calc MS Excel 2007 XML",
+    "docx": "MS Word 2007 XML",
 }
 
 
@@ -108,7 +109,7 @@ class LibreOffice:
         self._library = ctypes.CDLL(_library_of(installation), ctypes.RTLD_GLOBAL)
 
     def convert(self, content: bytes, extension: str = "pdf") -> bytes:
-        """Convert a file to PDF or xlsx. Call it only once. Raises Failed, and OSError for a damaged file."""
+        """Convert a file to a format of `_FILTERS`, only once. Raises Failed, or OSError if damaged."""
         Path("document").write_bytes(content)
         arguments = (
             str(self._programs / "soffice.bin"),

@@ -1,0 +1,3 @@
+from tests.edits.table import NoEdit
+
+ROWS = [NoEdit("creates a file", "/file/templates /file/edit-copy")]
