@@ -9,8 +9,9 @@ from typing import Final
 import msgspec
 
 from penncloud.platform.stored import decode_json
+from penncloud.services.sheets.csv_conversion import operations_for
 from penncloud.services.sheets.csv_file import CsvFile
-from penncloud.services.sheets.model import MAX_CELLS, Dialect, Operation, SheetOutline
+from penncloud.services.sheets.model import MAX_CELLS, Dialect, Operation, RenameSheet, SheetOutline
 from penncloud.services.sheets.protocol import MAX_UNCERTAIN, Answer, Refused, Request, Result
 from penncloud.services.sheets.references import overlap
 from penncloud.services.sheets.xlsx.book import Book
@@ -70,6 +71,8 @@ def perform(
         dialect = request.kind if isinstance(request.kind, Dialect) else Dialect()
         file = CsvFile(content, max_cells, dialect)
         file.apply(operations)
+        if request.action == "convert":
+            return _as_workbook(file, str(request.sheet))
     sheets = file.outline()
     if request.action == "apply":
         # Without operations, saving a workbook still removes the copies of deleted values.
@@ -77,6 +80,14 @@ def perform(
     if request.action == "read":
         return Result(msgspec.json.encode(file.workbook()), sheets)
     return _values(file, sheets, request)
+
+
+def _as_workbook(file: CsvFile, sheet_name: str) -> Result:
+    (sheet,) = file.outline()
+    rows = file.values(sheet.id, range(sheet.rows), range(sheet.columns))
+    book = Book(b"", MAX_CELLS)
+    book.apply([RenameSheet(1, sheet_name), *operations_for(rows, file.separator)])
+    return Result(book.save(), book.outline())
 
 
 def _change_and_calculate(

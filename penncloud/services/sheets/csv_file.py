@@ -59,7 +59,7 @@ class CsvFile:
         self._names_separator = bool(head[1])
         self._tail = _DOS_END if text.endswith(_DOS_END) else ""
         text = text[head.end() :].removesuffix(self._tail)
-        self._separator = head[1] or dialect.separator or find_separator(text) or ","
+        self.separator = head[1] or dialect.separator or find_separator(text) or ","
         self._known_separator = dialect.separator
         self._lines = self._split(text)
         self._end = next((line.end for line in self._lines if line.end), "\r\n")
@@ -72,18 +72,18 @@ class CsvFile:
         self._quotes_numbers = self._quotes_texts and not plain
 
     def _split(self, text: str) -> list[_Line]:
-        separator = re.escape(self._separator)
-        spaces = "" if self._separator == " " else " *+"
+        separator = re.escape(self.separator)
+        spaces = "" if self.separator == " " else " *+"
         field = re.compile(rf"({spaces}{_QUOTED}{spaces}|[^{separator}\r\n]*+)({separator}|{_END})")
         lines = []
         at = count = 0
         while at < len(text):
             if found := _PLAIN_LINE.match(text, at):
-                line = _Line(found[1].split(self._separator), found[2])
+                line = _Line(found[1].split(self.separator), found[2])
                 at = found.end()
             else:
-                line = _Line([], self._separator)
-                while line.end == self._separator and (found := field.match(text, at)):
+                line = _Line([], self.separator)
+                while line.end == self.separator and (found := field.match(text, at)):
                     line.fields.append(found[1])
                     line.end = found[2]
                     at = found.end()
@@ -149,7 +149,7 @@ class CsvFile:
         self._put(row, column, _quote(text) if text and is_quoted else text)
 
     def _needs_quotes(self, text: str) -> bool:
-        return any(each in text for each in (self._separator, *'"\r\n\x1a\ufeff'))
+        return any(each in text for each in (self.separator, *'"\r\n\x1a\ufeff'))
 
     def _put(self, row: int, column: int, field: str) -> None:
         if field != self._field(row, column):
@@ -215,7 +215,7 @@ class CsvFile:
                 ]
             text = self._join()
             if self._is_misread(text):
-                head += f"sep={self._separator}{self._end}"
+                head += f"sep={self.separator}{self._end}"
         if self._names_separator and not head.endswith(("\r", "\n")):
             head += self._end
         return self._encode(head + text + self._tail)
@@ -224,7 +224,7 @@ class CsvFile:
         pieces = []
         end = ""
         for line in self._lines:
-            text = self._separator.join(line.fields)
+            text = self.separator.join(line.fields)
             # After "\r", an empty line keeps that end. With "\n", two line ends would become one.
             if text or end != "\r":
                 end = line.end or self._end
@@ -234,7 +234,7 @@ class CsvFile:
     def _is_misread(self, text: str) -> bool:
         if not self._names_separator:
             found = self._known_separator or find_separator(text) or ","
-            if found != self._separator and (found in text or self._separator in text):
+            if found != self.separator and (found in text or self.separator in text):
                 return True
             if next(_HEAD.finditer(text))[0]:
                 return True

@@ -10,7 +10,14 @@ from typing import Annotated, Final, Literal
 from msgspec import Meta, Struct
 
 from penncloud.platform.stored import Stored
-from penncloud.services.sheets.chart_model import Chart
+from penncloud.services.sheets.chart_model import (
+    MAX_CHART_ID,
+    Anchor,
+    Chart,
+    ChartAxis,
+    Legend,
+    Series,
+)
 from penncloud.services.sheets.print_setup import PrintSetup
 
 # The grid of xlsx files.
@@ -527,6 +534,36 @@ class SetComment(_Operation, tag="comment"):
     author: _Message = ""
 
 
+class ChartOperation(_Operation):
+    """The base of the edits to a chart. They wait until an upgrade is finalized."""
+
+    id: Annotated[int, Meta(ge=0, le=MAX_CHART_ID)]
+
+
+class AddChart(ChartOperation, tag="add_chart"):
+    """Add a chart with an id that its author draws at random, unless the sheet has MAX_CHARTS."""
+
+    chart: Chart
+
+
+class EditChart(ChartOperation, tag="edit_chart"):
+    """Replace some fields of a chart. None keeps a field. An `unsupported` chart can only be moved.
+
+    Each of `series` changes the one at its index, and keeps what the model lacks.
+    """
+
+    anchor: Anchor | None = None
+    title: str | None = None
+    legend: Legend | None = None
+    series: list[Series] | None = None
+    category_axis: ChartAxis | None = None
+    value_axis: ChartAxis | None = None
+
+
+class RemoveChart(ChartOperation, tag="remove_chart"):
+    pass
+
+
 class _Extension(_Operation):
     """The base of edits that grow a table or formula ranges to include adjacent rows or columns.
 
@@ -601,6 +638,9 @@ Operation = (
     | SetFilter
     | SetRule
     | SetComment
+    | AddChart
+    | EditChart
+    | RemoveChart
     | ExtendTable
     | ExtendRanges
     | AddSheet

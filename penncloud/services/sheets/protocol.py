@@ -19,7 +19,7 @@ class Refused(Exception):
 
 
 class Request(Struct):
-    action: Literal["read", "apply", "values"]
+    action: Literal["read", "apply", "values", "convert"]
     kind: Format
     operations: Raw
     sheet: int | str | None = None

@@ -117,7 +117,7 @@ class Spreadsheets:
         self, client: str, sheet_name: str, rows: Sequence[Sequence[Content | date]] = ()
     ) -> bytes:
         """Return a new xlsx file whose first row has headings. The sheet name is sanitized."""
-        name = re.sub(r"[\x00-\x1f\\/?*:\[\]]", " ", sheet_name)[:31].strip("' ") or "Sheet1"
+        name = _valid_name(sheet_name)
         cells = [
             (at, column, _date_value(each) if isinstance(each, date) else each)
             for at, row in enumerate(rows)
@@ -142,6 +142,13 @@ class Spreadsheets:
             ]
         return (await self.apply(client, "xlsx", b"", operations)).data
 
+    async def convert_csv(
+        self, client: str, kind: Format, content: bytes, operations: Operations, sheet_name: str
+    ) -> bytes:
+        """Convert a CSV file to xlsx, with the operations applied."""
+        request = Request("convert", kind, _raw(operations), _valid_name(sheet_name))
+        return (await self._ask(client, request, content)).data
+
     def can_convert(self) -> bool:
         return not self._renderer.lack_for_conversion("calc")
 
@@ -149,7 +156,7 @@ class Spreadsheets:
         """Convert an ods file to xlsx."""
         check_size(len(content))
         try:
-            return await self._renderer.convert_to_xlsx(client, stream_of(content))
+            return await self._renderer.convert_for_editor(client, "calc", stream_of(content))
         except CannotRender as error:
             raise CannotOpen(*error.args) from error
 
@@ -179,6 +186,10 @@ class Spreadsheets:
         if answer.problem:
             raise CannotOpen(_PROBLEMS[answer.problem])
         return Result(data, answer.sheets, answer.uncertain)
+
+
+def _valid_name(sheet_name: str) -> str:
+    return re.sub(r"[\x00-\x1f\\/?*:\[\]]", " ", sheet_name)[:31].strip("' ") or "Sheet1"
 
 
 def _raw(operations: Operations) -> msgspec.Raw:

@@ -1,4 +1,4 @@
-"""Creates spreadsheets: empty ones, and xlsx copies of ods files. `documents` serves their editor."""
+"""Creates spreadsheets: empty ones, and xlsx copies of other files. `documents` serves their editor."""
 
 from __future__ import annotations
 
@@ -6,6 +6,9 @@ from collections.abc import Awaitable
 
 from penncloud.platform.i18n import tr, translate, trc
 from penncloud.services.base.fair_queue import QueueFull
+from penncloud.services.files.contents.text_formats import NotEditable
+from penncloud.services.files.documents.access import User
+from penncloud.services.files.feature import FilesFeature
 from penncloud.services.files.home.addresses import addresses_of
 from penncloud.services.files.tree.entries import Denied, NoSuchEntry, ReadOnly, clean_name
 from penncloud.services.previews.renderer import RenderingFailed
@@ -35,7 +38,7 @@ class NewSheets(FilePages):
         return json_response(request, {"edit": address.url} | warning.as_json)
 
     async def convert(self, request: WebRequest) -> bytes:
-        """Convert an ods file to an xlsx file in the same folder, and redirect to the new file."""
+        """Convert an ods or CSV file to an xlsx file in the same folder, and redirect to the new file."""
         arguments, home = read_arguments(request), self._home(request)
         spreadsheets = Spreadsheets(self._context.renderer)
         source = await home.find(arguments.folder, clean_name(arguments.name))
@@ -45,11 +48,19 @@ class NewSheets(FilePages):
             raise Denied("download")
         if source.is_read_only:
             raise ReadOnly
-        if not source.name.lower().endswith(".ods") or not spreadsheets.can_convert():
+        is_csv = kind_of(source.name) == "csv"
+        is_ods = source.name.lower().endswith(".ods") and spreadsheets.can_convert()
+        if not is_csv and not is_ods:
             raise WebError(409, tr("This server cannot convert this file."))
 
         async def converted() -> bytes:
             check_size(source.size)
+            if is_csv:
+                sheets = self._context.cloud.feature(FilesFeature).sheets
+                [address] = await addresses_of(home.places, [source])
+                return await sheets.as_xlsx(
+                    await sheets.open_file(User(request.login.name), address)
+                )
             content = b"".join([piece async for piece in home.read(source)])
             return await spreadsheets.convert_ods(request.login.name, content)
 
@@ -65,7 +76,7 @@ class NewSheets(FilePages):
 async def _made(making: Awaitable[bytes]) -> bytes:
     try:
         return await making
-    except CannotOpen as error:
+    except (CannotOpen, NotEditable) as error:
         raise WebError(422, sentence(error)) from error
     except QueueFull as error:
         raise WebError(429, tr("The server is converting too many other files.")) from error

@@ -36,6 +36,12 @@ class SheetPageTests(SharingCase):
             page = await self.visitor.get(f"{link}/a.csv?{query}=1", **HTML)
             self.assertIn(f"js/{editor}/main.js", page.text)
 
+    async def test_csv_file_is_copied_as_a_workbook_with_numbers(self):
+        await self.client.put("a.csv", "Größe;PLZ\n1,5;01067\n".encode())
+        self.assertEqual((await self.post("/file/sheet/convert", "a.csv")).status, 303)
+        copy = await self.browser.get("/files/a.xlsx")
+        self.assertEqual(workbooks.values(copy.body), [["Größe", "PLZ"], [1.5, "01067"]])
+
     @second_tier
     async def test_ods_file_is_converted_beside_its_namesake(self):
         if CANNOT_CONVERT:
@@ -43,7 +49,7 @@ class SheetPageTests(SharingCase):
         await self.client.put("a.ods", WIDE)
         await self.client.put("a.xlsx", b"other")
         page = await self.browser.get("/files/a.ods?preview=1", **HTML)
-        self.assertIn("/file/sheet/convert", page.text)
+        self.assertIn("/file/edit-copy", page.text)
         self.assertEqual((await self.post("/file/sheet/convert", "a.ods")).status, 303)
         copy = await self.browser.get("/files/a%20(2).xlsx")
         self.assertIn("Week 52", workbooks.values(copy.body)[0])

@@ -18,6 +18,7 @@ from penncloud.platform.i18n import tr
 from penncloud.services.files.sheets.rows import Extent, LogEntry
 from penncloud.services.files.tree.entries import FilesError
 from penncloud.services.sheets import model
+from penncloud.services.sheets.chart_model import can_combine
 from penncloud.services.sheets.model import MAX_CELLS, MAX_COLUMNS, MAX_ROWS, MAX_SHEETS, Operation
 from penncloud.services.sheets.references import cell_name, overlap, quote_sheet
 
@@ -172,6 +173,10 @@ def _is_valid(operation: Operation) -> bool:
             | model.SetFilter(filter=model.Filter(range=area))
         ):
             return area[0] <= area[2] and area[1] <= area[3]
+        case model.AddChart(chart=chart):
+            return chart.is_writable()
+        case model.EditChart(series=list(series)):
+            return can_combine(series)
         case model.SetRule(rule=rule):
             return rule.is_complete() and all(overlap(each, each) for each in rule.ranges)
         case model.Insert() | model.Delete() | model.Resize():

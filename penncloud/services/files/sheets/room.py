@@ -19,6 +19,8 @@ from twisted.logger import Logger
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import message_of, tr
 from penncloud.platform.scheduling.long_work import paced
+from penncloud.services.base.legacy import NEW_FORMATS
+from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.base.records import Identity
 from penncloud.services.base.rights import Edit
 from penncloud.services.files.contents.text_formats import NotEditable
@@ -48,11 +50,12 @@ from penncloud.services.files.sheets.service import Sheets
 from penncloud.services.files.tree.entries import ReadOnly
 from penncloud.services.files.writing.locked_files import FileLocked, check_unlocked
 from penncloud.services.previews.renderer import RenderingFailed
-from penncloud.services.sheets.model import Change
+from penncloud.services.sheets.model import Change, ChartOperation, Operation
 from penncloud.store.table import PAGE_CELLS, Conflict
 
 # It also keeps a batch below the number of operations of a mutation.
 _BATCH_BYTES: Final = 100_000
+_REFUSALS: Final = (BadChange, FileLocked, ReadOnly, RenderingFailed, UpgradePending)
 _CHANGES: Final = msgspec.json.Decoder(Change)
 
 _log = Logger()
@@ -176,7 +179,7 @@ class SheetRoom(BaseRoom):
                 with self._shares.spending(visitor, 0.0):
                     try:
                         answers[sender] = await self._accept(log, batch, sender, update)
-                    except (BadChange, FileLocked, ReadOnly, RenderingFailed) as error:
+                    except _REFUSALS as error:
                         reason = sender.connection.translated(message_of(error))
                         answers[sender] = messages.Refused(reason)
         try:
@@ -251,9 +254,21 @@ class SheetRoom(BaseRoom):
         if not batch:
             await check_unlocked(self._trees.tree(log.address.owner), log.address.entry_id)
         extents = extents_after(await log.extents(), (x for each in batch for x in each.decode()))
-        entry = LogEntry(
-            change.id, author, encode_checked(log.head.kind, extents, change.operations)
-        )
+        operations = await self._storable(change.operations)
+        entry = LogEntry(change.id, author, encode_checked(log.head.kind, extents, operations))
         await self._sheets.check_growth(log, [*batch, entry])
         batch.append(entry)
         return messages.Confirmed()
+
+    async def _storable(self, operations: list[Operation]) -> list[Operation]:
+        """Return the operations that all servers can read. Raises UpgradePending if there is none.
+
+        Undoing a deletion also repairs charts. During an upgrade, it restores only the rest.
+        """
+        others: list[Operation] = [x for x in operations if not isinstance(x, ChartOperation)]
+        migrations = self._trees.storage.common.migrations
+        if len(others) == len(operations) or await migrations.is_finalized(NEW_FORMATS):
+            return operations
+        if not others:
+            await migrations.require_finalized(NEW_FORMATS)
+        return others or operations

@@ -109,6 +109,14 @@ class Sheets:
             log, tree, file = await self.current(document)
             return log, await self._workbooks.read(tree, file, log.head.format, log.unsaved)
 
+    async def as_xlsx(self, document: Document[Read]) -> bytes:
+        """Return a CSV file as a workbook, with all logged changes. Raises CannotOpen."""
+        log, tree, file = await self.current(document)
+        content, name = await read_file(tree, file), file.name.rpartition(".")[0]
+        return await self.spreadsheets.convert_csv(
+            tree.user, log.head.format, content, joined(log.unsaved), name
+        )
+
     async def outlines(self, document: Document[Read]) -> tuple[Log, int, Sequence[SheetOutline]]:
         """Return a spreadsheet's change log, a position in it, and the structure of its sheets there.
 

@@ -23,8 +23,16 @@ from penncloud.services.sheets import engine, model, references
 from penncloud.services.sheets.model import Cell, Content, Trusted, Value
 from penncloud.services.sheets.protocol import Refused
 from penncloud.services.sheets.references import overlap
-from penncloud.services.sheets.xlsx import attachments, comments, copying, formulas, layout, markup
-from penncloud.services.sheets.xlsx.charts import count_charts, read_charts, read_theme
+from penncloud.services.sheets.xlsx import (
+    attachments,
+    comments,
+    copying,
+    drawings,
+    formulas,
+    layout,
+    markup,
+)
+from penncloud.services.sheets.xlsx.charts import count_charts, read_theme
 from penncloud.services.sheets.xlsx.contents import contents_of, values_of
 from penncloud.services.sheets.xlsx.leftovers import remove_leftovers
 from penncloud.services.sheets.xlsx.leftovers.links import remove_from_replaced_cells
@@ -83,6 +91,7 @@ _TRACKED: Final = (
     model.SetFilter,
     model.SetRule,
     model.SetComment,
+    model.ChartOperation,
     model.HideSheet,
 )
 # Gets a formula, its sheet if it has one, and its row.
@@ -278,6 +287,8 @@ class Book:
                 Rules(sheet, self._styles).apply(operation)
             case model.SetComment():
                 comments.apply(sheet, self._part, operation)
+            case model.ChartOperation():
+                drawings.apply(sheet, operation, read_theme(self._package, self._part))
             case model.ExtendTable():
                 self._extend_table(sheet, operation)
             case model.ExtendRanges():
@@ -676,7 +687,7 @@ class Book:
             described.rules = Rules(stored, self._styles).read()
             described.comments = comments.read(stored, self._part)
             described.print_setup = read_setup(stored, self.definition)
-            described.charts = read_charts(stored, theme)
+            described.charts = drawings.read(stored, theme)
         shown = sum(len(each.charts) for each in workbook.sheets)
         workbook.has_other_charts = count_charts(self._package) > shown
         workbook.styles = workbook.styles or self._read_styles()

@@ -6,29 +6,32 @@ import colorsys
 import math
 import re
 from collections.abc import Iterator
-from itertools import islice
-from typing import Final, Literal
+from itertools import count, islice
+from typing import Final, Literal, NamedTuple
 from xml.etree.ElementTree import Element
 
 from penncloud.services.sheets.chart_model import (
+    MAX_CHART_ID,
+    MAX_CHARTS,
+    MAX_SERIES,
     Anchor,
     Chart,
     ChartAxis,
     Corner,
     Series,
     SeriesKind,
+    Trend,
 )
 from penncloud.services.sheets.model import MAX_COLUMNS, MAX_ROWS
 from penncloud.services.sheets.xlsx import formulas, markup
 from penncloud.services.sheets.xlsx.markup import attribute, integer, is_true, number
-from penncloud.services.sheets.xlsx.package import Package
+from penncloud.services.sheets.xlsx.package import Link, Package
 from penncloud.services.sheets.xlsx.worksheet import Worksheet
 
-_MAX_CHARTS: Final = 100  # of a sheet
-_MAX_SERIES: Final = 255  # as in Excel
+_FIRST_SPARE_ID: Final = 50_000
 _MAX_FIXED_POINTS: Final = 2000
 _MAX_TEXT_LENGTH: Final = 1000
-_EMU_PER_PIXEL: Final = 9525
+EMU_PER_PIXEL: Final = 9525
 _ANCHORS: Final = ("twoCellAnchor", "oneCellAnchor", "absoluteAnchor")
 # Those in three dimensions are drawn flat.
 _KINDS: Final[dict[str, SeriesKind]] = {
@@ -40,14 +43,28 @@ _KINDS: Final[dict[str, SeriesKind]] = {
     "scatter": "scatter",
 }
 _COMBINABLE: Final = {"column", "line", "area"}
-_ADDITIONS: Final = ("trendline", "errBars", "upDownBars", "hiLowLines", "userShapes")
-_LABELS: Final = {"showCatName": "category", "showVal": "value", "showPercent": "percent"}
+_ADDITIONS: Final = ("errBars", "upDownBars", "hiLowLines", "userShapes")
+_TRENDS: Final[tuple[Trend, ...]] = ("linear", "exp", "log", "power")
+_LABELS: Final[dict[str, Literal["category", "value", "percent"]]] = {
+    "showCatName": "category",
+    "showVal": "value",
+    "showPercent": "percent",
+}
 _LEGENDS: Final[dict[str, Literal["top", "bottom", "left"]]] = {
     "t": "top",
     "b": "bottom",
     "l": "left",
 }
 _SCHEME_NAMES: Final = {"tx1": "dk1", "tx2": "dk2", "bg1": "lt1", "bg2": "lt2"}
+
+
+class Frame(NamedTuple):
+    """The place of a chart in a sheet's drawing."""
+
+    id: int
+    drawing: str
+    anchor: Element
+    link: Link  # from the drawing to the chart
 
 
 def count_charts(package: Package) -> int:
@@ -65,34 +82,48 @@ def read_theme(package: Package, workbook_part: str) -> dict[str, str]:
     }
 
 
-def read_charts(sheet: Worksheet, theme: dict[str, str]) -> list[Chart]:
-    return list(islice(_charts(sheet, theme), _MAX_CHARTS))
+def frames_of(sheet: Worksheet) -> list[Frame]:
+    """Return where the visible charts of a sheet are.
+
+    Some programs give all charts the same id. These get new ones in the XML, for operations to name.
+    """
+    frames: dict[int, Frame] = {}
+    for drawing, anchor, link in islice(_anchors_of_charts(sheet), MAX_CHARTS):
+        chart_id = integer(attribute(anchor, ".//cNvPr", "id"), -1)
+        if chart_id in frames or not 0 <= chart_id <= MAX_CHART_ID:
+            chart_id = next(each for each in count(_FIRST_SPARE_ID) if each not in frames)
+            for names in anchor.findall(".//cNvPr")[:1]:
+                names.set("id", str(chart_id))
+        frames[chart_id] = Frame(chart_id, drawing, anchor, link)
+    return list(frames.values())
 
 
-def _charts(sheet: Worksheet, theme: dict[str, str]) -> Iterator[Chart]:
+def _anchors_of_charts(sheet: Worksheet) -> Iterator[tuple[str, Element, Link]]:
     package = sheet.package
     for drawing in package.related(sheet.part, "drawing"):
         links = {x.id: x for x in package.links(drawing) if x.kind in ("chart", "chartEx")}
         for anchor in (each for each in package.tree(drawing).iter() if each.tag in _ANCHORS):
             ids = [markup.relationship_id(each) for each in anchor.iter("chart")]
             link = links.pop(ids[0], None) if ids else None
-            if link is None or is_true(attribute(anchor, ".//cNvPr", "hidden")):
-                continue
-            description = attribute(anchor, ".//cNvPr", "descr")[:_MAX_TEXT_LENGTH]
-            chart = Chart(_anchor(anchor), description=description)
-            root = package.tree(link.part)
-            chart.title = _text(root.find("chart/title/tx"))
-            if len(ids) > 1:
-                chart.unsupported = "group"
-            elif link.kind == "chartEx":
-                chart.unsupported = attribute(root, ".//series", "layoutId")[:40] or "other"
-            else:
-                _fill(chart, root, theme)
-            yield chart
+            if link and not is_true(attribute(anchor, ".//cNvPr", "hidden")):
+                yield drawing, anchor, link
+
+
+def read_chart(package: Package, frame: Frame, theme: dict[str, str]) -> Chart:
+    description = attribute(frame.anchor, ".//cNvPr", "descr")[:_MAX_TEXT_LENGTH]
+    root = package.tree(frame.link.part)
+    chart = Chart(_anchor(frame.anchor), frame.id, _text(root.find("chart/title/tx")), description)
+    if len(frame.anchor.findall(".//chart")) > 1:
+        chart.unsupported = "group"
+    elif frame.link.kind == "chartEx":
+        chart.unsupported = attribute(root, ".//series", "layoutId")[:40] or "other"
+    else:
+        fill(chart, root, theme)
+    return chart
 
 
 def _pixels(emu: str | None) -> int:
-    return max(round(number(emu) / _EMU_PER_PIXEL), 0)
+    return max(round(number(emu) / EMU_PER_PIXEL), 0)
 
 
 def _corner(marker: Element) -> Corner:
@@ -125,26 +156,56 @@ def _is_on(parent: Element, path: str) -> bool:
     return found is not None and is_true(found.get("val", "1"))
 
 
-def _fill(chart: Chart, root: Element, theme: dict[str, str]) -> None:
+def _groups(plot: Element) -> list[Element]:
+    return [each for each in plot if each.find("ser") is not None]
+
+
+def _axes_of(group: Element, plot: Element) -> list[Element | None]:
+    axes = {_setting(each, "axId"): each for each in plot if each.tag.endswith("Ax")}
+    return [*(axes.get(x.get("val", "")) for x in group.findall("axId")), None, None][:2]
+
+
+def axis_pairs(plot: Element) -> tuple[list[Element | None], list[Element | None]]:
+    """Return a plot's first and second pair of axes, each with that of the categories first."""
+    missing: list[Element | None] = [None, None]
+    pairs = [_axes_of(each, plot) for each in _groups(plot)] or [missing]
+    first = next(filter(_shows_categories, pairs), pairs[0])
+    return first, next((each for each in pairs if each != first), missing)
+
+
+def series_elements(plot: Element) -> list[tuple[Element, Element]]:
+    """Return the elements of `Chart.series`, each with its group."""
+    return [
+        (element, group)
+        for group in _groups(plot)
+        for element in sorted(group.findall("ser"), key=lambda x: integer(_setting(x, "order")))
+    ]
+
+
+def read_plot(plot: Element, theme: dict[str, str]) -> list[Series]:
+    (_, value_axis), _ = axis_pairs(plot)
+    found = []
+    for element, group in series_elements(plot):
+        series = read_series(element, group, theme)
+        series.is_secondary = _axes_of(group, plot)[1] is not value_axis
+        found.append(series)
+    return found
+
+
+def fill(chart: Chart, root: Element, theme: dict[str, str]) -> None:
+    """Set a chart's fields from its `chartSpace` element."""
+    chart.title = _text(root.find("chart/title/tx"))
     plot = root.find("chart/plotArea")
-    groups = [x for x in root.iterfind("chart/plotArea/*") if x.find("ser") is not None]
-    if plot is None or not groups:
+    if plot is None or not _groups(plot):
         chart.unsupported = "empty"
         return
-    axes = {_setting(each, "axId"): each for each in plot if each.tag.endswith("Ax")}
-    pairs = [[axes.get(x.get("val", "")) for x in each.findall("axId")[:2]] for each in groups]
-    first = next(filter(_shows_categories, pairs), pairs[0])
-    second = next((each for each in pairs if each != first), [])
-    chart.unsupported = _obstacle(root, groups, second)
+    first, second = axis_pairs(plot)
+    chart.unsupported = _obstacle(root, _groups(plot), second)
     if chart.unsupported:
         return
-    chart.category_axis, chart.value_axis = map(_axis, [*first, None, None][:2])
-    chart.second_axis = _axis(second[-1] if second else None)
-    for group, pair in zip(groups, pairs, strict=True):
-        for element in sorted(group.findall("ser"), key=lambda x: integer(_setting(x, "order"))):
-            series = _series(element, group, theme)
-            series.is_secondary = pair[1:] != first[1:]
-            chart.series.append(series)
+    chart.category_axis, chart.value_axis = map(read_axis, first)
+    chart.second_axis = read_axis(second[1])
+    chart.series = read_plot(plot, theme)
     if not chart.title and len(chart.series) == 1 and not _is_on(root, "chart/autoTitleDeleted"):
         chart.title = chart.series[0].name
     if root.find("chart/legend") is not None:
@@ -153,7 +214,8 @@ def _fill(chart: Chart, root: Element, theme: dict[str, str]) -> None:
     chart.palette = [each for each in accents if each]
     chart.blanks = _setting(root, "chart/dispBlanksAs", "gap")[:10]
     chart.includes_hidden = not _is_on(root, "chart/plotVisOnly")
-    chart.is_incomplete = any(each.tag in _ADDITIONS for each in root.iter())
+    has_more_trends = any(len(each.findall("trendline")) > 1 for each in plot.iter("ser"))
+    chart.is_incomplete = has_more_trends or any(each.tag in _ADDITIONS for each in root.iter())
 
 
 def _shows_categories(axes: list[Element | None]) -> bool:
@@ -181,7 +243,7 @@ def _obstacle(root: Element, groups: list[Element], second_axes: list[Element | 
         return "combination"
     if _shows_categories(second_axes):
         return "second_categories"
-    is_large = sum(len(each.findall("ser")) for each in groups) > _MAX_SERIES or any(
+    is_large = sum(len(each.findall("ser")) for each in groups) > MAX_SERIES or any(
         integer(each.get("idx")) >= _MAX_FIXED_POINTS
         for tag in ("numLit", "strLit")
         for each in root.iterfind(f".//{tag}/pt")
@@ -189,7 +251,7 @@ def _obstacle(root: Element, groups: list[Element], second_axes: list[Element | 
     return "size" if is_large else ""
 
 
-def _axis(element: Element | None) -> ChartAxis:
+def read_axis(element: Element | None) -> ChartAxis:
     if element is None:
         return ChartAxis()
     is_linked = is_true(attribute(element, "numFmt", "sourceLinked"))
@@ -213,7 +275,7 @@ def _finite(text: str) -> float | None:
     return value if math.isfinite(value) else None
 
 
-def _series(element: Element, group: Element, theme: dict[str, str]) -> Series:
+def read_series(element: Element, group: Element, theme: dict[str, str]) -> Series:
     kind = _kind(group)
     is_scatter = kind == "scatter"
     series = Series(
@@ -230,15 +292,27 @@ def _series(element: Element, group: Element, theme: dict[str, str]) -> Series:
         series.is_smooth = _is_on(element, "smooth")
         series.color = line if series.has_line else _fill_color(element.find("marker/spPr"), theme)
     for point in element.findall("dPt")[:_MAX_FIXED_POINTS]:
-        if color := _fill_color(point.find("spPr"), theme):
-            series.point_colors.append((integer(_setting(point, "idx")), color))
+        index, color = integer(_setting(point, "idx")), _fill_color(point.find("spPr"), theme)
+        if color and 0 <= index < MAX_ROWS:
+            series.point_colors.append((index, color))
     if _setting(group, "grouping") == "stacked":
         series.stacking = "stacked"
     elif _setting(group, "grouping") == "percentStacked":
         series.stacking = "percent"
     labelled = group if element.find("dLbls") is None else element
     series.labels = [name for tag, name in _LABELS.items() if _is_on(labelled, f"dLbls/{tag}")]
+    if (trend := element.find("trendline")) is not None:
+        series.trend = _trend(trend)
+        series.shows_equation = _is_on(trend, "dispEq") or _is_on(trend, "dispRSqr")
     return series
+
+
+def _trend(line: Element) -> Trend:
+    is_extended = any(number(_setting(line, tag)) for tag in ("forward", "backward"))
+    if is_extended or line.find("intercept") is not None:
+        return "other"
+    kind = _setting(line, "trendlineType", "linear")
+    return next((each for each in _TRENDS if each == kind), "other")
 
 
 def _quoted(text: str) -> str:

@@ -26,6 +26,11 @@ _TYPES: Final = "[content_types].xml"
 _SCHEMAS: Final = "http://schemas.openxmlformats.org"
 _MEDIA_TYPE: Final = "application/vnd.openxmlformats-officedocument.spreadsheetml"
 _VML_TYPE: Final = "application/vnd.openxmlformats-officedocument.vmlDrawing"
+# The path, root element, namespace and media type of each kind of DrawingML part.
+_DRAWING_PARTS: Final = {
+    "drawing": ("../drawings/drawing", "wsDr", "spreadsheetDrawing", "drawing"),
+    "chart": ("../charts/chart", "chartSpace", "chart", "drawingml.chart"),
+}
 _STRICT: Final = "http://purl.oclc.org/ooxml"
 _EMPTY_TYPES: Final = (
     f'<Types xmlns="{_SCHEMAS}/package/2006/content-types"><Default Extension="rels"'
@@ -68,6 +73,7 @@ class Package:
         is_strict = any(x.get("Type", "").startswith(_STRICT) for x in self._listing(""))
         base = f"{_STRICT}/%s/" if is_strict else f"{_SCHEMAS}/%s/2006/"
         self._namespace = base % "spreadsheetml" + "main"
+        self._drawing_base = base % "drawingml"
         self.link_namespace = base % "officeDocument" + "relationships"
 
     def open(self, part: str) -> IO[bytes]:
@@ -140,6 +146,21 @@ class Package:
         )
         media = f"{_MEDIA_TYPE}.{kind if source else 'sheet.main'}+xml"
         self._forget_type(_key(name))
+        SubElement(self.tree(_TYPES), "Override", PartName=f"/{name}", ContentType=media)
+        return self.link(source, kind, name)
+
+    def drawing_namespace(self, name: str) -> str:
+        return self._drawing_base + name
+
+    def add_drawing(self, source: str, kind: str, content: str = "") -> Link:
+        """Add a "drawing" or a "chart", in which the prefix "a" stands for DrawingML."""
+        stem, tag, namespace, media = _DRAWING_PARTS[kind]
+        name = self._free_name(source, stem, ".xml", is_numbered=True)
+        own, shared = self.drawing_namespace(namespace), self.drawing_namespace("main")
+        text = f'{markup.DECLARATION}<{tag} xmlns="{own}" xmlns:a="{shared}">{content}</{tag}>'
+        self.write(name, text.encode())
+        self._forget_type(_key(name))
+        media = f"application/vnd.openxmlformats-officedocument.{media}+xml"
         SubElement(self.tree(_TYPES), "Override", PartName=f"/{name}", ContentType=media)
         return self.link(source, kind, name)
 
