@@ -42,3 +42,8 @@ def printed_pages(page):
 
 def text_of(printed):
     return printed.get_textpage().get_text_range()
+
+
+def choose(page, menu, item):
+    page.get_by_role("group", name="Menus").get_by_role("button", name=menu).click()
+    page.locator(".menu:popover-open").get_by_role("button", name=item, exact=True).click()

@@ -4,7 +4,7 @@ from playwright.sync_api import expect
 
 from tests.journeys.browser import wait_for
 from tests.journeys.document_case import DocumentJourney, wait_for_state
-from tests.journeys.sheet_page import enter, press, run_in_grid, wait_for_grid
+from tests.journeys.sheet_page import choose, enter, press, run_in_grid, wait_for_grid
 from tests.services.sheets.workbooks import LEDGER, read
 from tests.tiers import second_tier
 
@@ -19,8 +19,7 @@ def _fill(page, row, column):
 
 
 def _open_tool(page, name):
-    page.locator('[popovertarget="document-menu"]').click()
-    page.get_by_role("button", name=name).click()
+    choose(page, "Data" if name == "Data validation" else "Format", name)
     return page.get_by_role("dialog", name=name)
 
 

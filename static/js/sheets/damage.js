@@ -3,6 +3,7 @@
 // The server lists these `parts` with each sheet (services/sheets/model.py).
 
 import { tr, trc } from "../core/i18n.js";
+import { chartOf } from "./charts/operations.js";
 import { lockedSheets } from "./protection.js";
 import { overlap, shiftRange } from "./references.js";
 import { shiftTable, survives } from "./tables.js";
@@ -119,11 +120,11 @@ export function damagedParts({ sheets, tables = [], charset, characters }, opera
  * @param {any} workbook @param {number} [sheet] @returns {string[]}
  */
 export function partsLeftByCut({ sheets }, sheet) {
-  const names = namesOf([...sheets].flatMap(({ id, parts = [], rules = [], comments = [] }) => [...parts, ...rules, ...[...comments].filter((each) => each.is_thread).map(() => ({ kind: "comment" }))].filter(({ kind }) => READING_ANY_SHEET.includes(kind) || (id === sheet && ON_CELLS.includes(kind)))));
+  const names = namesOf([...sheets].flatMap(({ id, parts = [], rules = [], comments = [], charts = [] }) => [...parts, ...rules, ...[...charts].map(() => ({ kind: "chart" })), ...[...comments].filter((each) => each.is_thread).map(() => ({ kind: "comment" }))].filter(({ kind }) => READING_ANY_SHEET.includes(kind) || (id === sheet && ON_CELLS.includes(kind)))));
   return sheet !== undefined && names.length ? [tr("{parts}, if they refer to the moved cells", { parts: names.join(", ") })] : [];
 }
 
-/** @typedef {{parts: string[], keys: string[], deletedSheet?: string, lockedSheet?: string}} Question */
+/** @typedef {{parts: string[], keys: string[], deletedSheet?: string, deletesChart?: boolean, lockedSheet?: string}} Question */
 
 /**
  * Return the confirmation to ask for before an edit, or null if none is needed. `accepted` holds the `keys` of those that the user has
@@ -136,6 +137,12 @@ export function questionBefore(workbook, operations, accepted, cutFrom) {
   const parts = [...damagedParts(workbook, operations), ...partsLeftByCut(workbook, cutFrom)].filter((name) => !accepted.has(keyOf(name)));
   if (parts.length) {
     return { parts, keys: parts.map(keyOf), deletedSheet: deleted?.name };
+  }
+  const removal = operations.find(({ op }) => op === "remove_chart");
+  const chart = removal && chartOf([...workbook.sheets].find(({ id }) => id === removal.sheet), removal.id);
+  const chartKey = `${removal?.sheet}/chart ${removal?.id}`;
+  if (chart?.has_extras && !accepted.has(chartKey)) {
+    return { parts: [chart.unsupported ? NAMES.chart : tr("Chart formatting from other apps")], keys: [chartKey], deletesChart: true };
   }
   const locked = lockedSheets(workbook, operations).find(({ id }) => !accepted.has(`${id}/locked`));
   return locked ? { parts, keys: [`${locked.id}/locked`], lockedSheet: locked.name } : null;

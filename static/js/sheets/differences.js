@@ -2,6 +2,7 @@
 // concurrent edits.
 
 import { sizeToWrite } from "./arrays.js";
+import { chartDifferences } from "./charts/operations.js";
 import { MAX_COLUMNS, MAX_ROWS } from "./references.js";
 import { commentDifferences, ruleDifferences } from "./rules.js";
 import { invertOrder } from "./transform.js";
@@ -74,7 +75,7 @@ function sheetDifferences(from, to) {
     }
     const spans = [...spanDifferences(sheet, wanted, "columns", to.styles), ...spanDifferences(sheet, wanted, "rows", to.styles)];
     const [restyled] = apply({ ...from, sheets: [sheet] }, spans.filter(({ op }) => op === "style")).sheets;
-    const attached = [...ruleDifferences(sheet, wanted), ...commentDifferences(sheet, wanted)];
+    const attached = [...ruleDifferences(sheet, wanted), ...commentDifferences(sheet, wanted), ...chartDifferences(sheet, wanted)];
     return [...spans, ...cellDifferences(restyled, wanted, to.styles), ...layoutDifferences(sheet, wanted), ...attached];
   });
 }

@@ -22,8 +22,9 @@ const returnedNotice = root.querySelector('[data-tells="returned"]');
 const damageDialog = root.querySelector('[data-dialog="ask"]');
 /** The keys of the warnings that the user has already confirmed. See `questionBefore`. */
 const accepted = new Set();
-let hasCharts = false;
-/** @type {typeof import("./charts/charts.js") | undefined} */
+/** @type {ReturnType<typeof import("./charts/editing.js").connectCharts> | undefined} */
+let chartTools;
+/** @type {typeof import("./charts/editing.js") | undefined} */
 let charts;
 let hasUnknownColors = false;
 
@@ -78,7 +79,7 @@ async function keepCopy({ currentTarget: button }) {
 }
 
 /** @param {import("./damage.js").Question} question @param {any[]} operations */
-async function askBeforeDamage({ parts, keys, deletedSheet, lockedSheet }, operations) {
+async function askBeforeDamage({ parts, keys, deletedSheet, deletesChart, lockedSheet }, operations) {
   const asking = new AbortController();
   let isOutdated = false;
   for (const type of ["operations", "workbook"]) {
@@ -89,6 +90,8 @@ async function askBeforeDamage({ parts, keys, deletedSheet, lockedSheet }, opera
   let [occasion, title] = ["change", tr("This change can damage the file")];
   if (deletedSheet) {
     [occasion, title] = ["deletion", tr("Delete the sheet “{name}”?", { name: deletedSheet })];
+  } else if (deletesChart) {
+    [occasion, title] = ["deletion", tr("Delete this chart?")];
   } else if (lockedSheet) {
     [occasion, title] = ["unlocking", tr("Change locked cells of “{name}”?", { name: lockedSheet })];
   }
@@ -160,14 +163,35 @@ function onUnknownColor() {
 }
 
 /**
- * Load and show the charts, if the workbook has any. Most files have none and do not need those scripts.
- * @param {import("./grid/view.js").View} view
+ * Load the scripts of the charts, and show them. Most files have none and do not need those scripts.
+ * @param {import("./cell-tools/tools.js").Page} page
  */
-async function loadCharts(view) {
-  if (!hasCharts && view.session.workbook.sheets.some((/** @type {import("./workbook.js").Sheet} */ sheet) => sheet.charts?.length)) {
-    hasCharts = true;
-    charts = await import("./charts/charts.js");
-    await charts.showCharts(view, root.querySelector("[data-charts]"));
+function loadCharts(page) {
+  chartTools ??= import("./charts/editing.js").then((module) => {
+    charts = module;
+    return module.connectCharts(page);
+  });
+  return chartTools;
+}
+
+/** @param {import("./cell-tools/tools.js").Page} page */
+function followCharts(page) {
+  const loadIfNeeded = () => session.workbook.sheets.some((/** @type {import("./workbook.js").Sheet} */ sheet) => sheet.charts?.length) && loadCharts(page);
+  session.on("workbook", loadIfNeeded);
+  session.on("operations", loadIfNeeded);
+  loadIfNeeded();
+}
+
+/** Submit the form that copies a CSV file as xlsx, once the server has all edits. @param {SubmitEvent} event */
+async function copyAsXlsx(event) {
+  const form = /** @type {HTMLFormElement} */ (event.currentTarget);
+  if (!event.submitter?.hasAttribute("formmethod")) {
+    event.preventDefault();
+    await session.settled();
+    for (const name of ["folder", "name"]) {
+      /** @type {HTMLInputElement} */ (form.elements.namedItem(name)).value = root.dataset[name];
+    }
+    form.submit();
   }
 }
 
@@ -179,8 +203,8 @@ async function open() {
   if (kind !== "csv") {
     transport.preload(import("../../vendor/univer/univer.mjs"));
   }
-  const [{ openGrid }, { finishEditor, goTo }, { connectCellTools }, { connectPrinting }, calculated] = await Promise.all([
-    import("./grid/grid.js"), import("./grid/selections.js"), import("./cell-tools/tools.js"), import("./print/printing.js"), arrived,
+  const [{ openGrid }, { finishEditor, goTo }, { connectCellTools }, { connectPrinting }, { connectMenus }, calculated] = await Promise.all([
+    import("./grid/grid.js"), import("./grid/selections.js"), import("./cell-tools/tools.js"), import("./print/printing.js"), import("./menus.js"), arrived,
   ]);
   const asksBefore = (/** @type {any[]} */ operations) => Boolean(questionBefore(session.workbook, operations, accepted));
   const sortDialog = new SortDialog(root, focusGrid);
@@ -192,10 +216,11 @@ async function open() {
   showPeople(root, session, (/** @type {object} */ person) => goTo(view, person));
   // Downloading, copying, sharing and closing include the cell that is being typed.
   root.querySelector(".document-head").addEventListener("click", () => finishEditor(view), { capture: true });
-  connectCellTools({ root, view, recorder, focusGrid, giveBack });
+  const page = { root, view, recorder, focusGrid, giveBack };
+  connectCellTools(page);
+  connectMenus(page, async (name) => (view.isCsv ? root.querySelector('[data-dialog="xlsx"]').showModal() : (await loadCharts(page))[name]()));
   connectPrinting(root, view, (sheet) => charts?.picturesOf(view, sheet) ?? [], focusGrid);
-  session.on("workbook", () => loadCharts(view));
-  loadCharts(view);
+  followCharts(page);
   root.querySelector("[data-grid]").ariaBusy = "false";
   return { session, view, recorder };
 }
@@ -215,6 +240,7 @@ session.on("workbook", showParts);
 session.on("notice", (/** @type {string} */ text) => showNotice(text));
 askForName(() => session.reconnect());
 damageDialog.querySelector("[data-keep-copy]")?.addEventListener("click", keepCopy);
+root.querySelector("#xlsx-copy")?.addEventListener("submit", copyAsXlsx);
 // A busy browser handles input before its timers, so one undo would take back several entries.
 ["keydown", "pointerdown"].forEach((type) => addEventListener(type, () => session.endStep(), { capture: true }));
 // Tab moves between cells, so another key has to leave the grid.
@@ -222,7 +248,7 @@ addEventListener("keydown", (event) => {
   if (event.key === "F6") {
     event.preventDefault();
     if (document.activeElement?.closest("[data-grid]")) {
-      root.querySelector('[popovertarget="document-menu"]').focus();
+      [...root.querySelectorAll('.sheet-menus > button, [popovertarget="document-menu"]')].find((each) => each.checkVisibility()).focus();
     } else {
       focusGrid();
     }
@@ -231,5 +257,9 @@ addEventListener("keydown", (event) => {
 askForEncoding(opened, focusGrid);
 if (!isGuest) {
   connectFileActions();
-  session.on("status", () => (root.querySelector("[data-versions]").search = new URLSearchParams({ folder: root.dataset.folder, name: root.dataset.name })));
+  session.on("status", () => {
+    for (const link of root.querySelectorAll("[data-versions]")) {
+      link.search = new URLSearchParams({ folder: root.dataset.folder, name: root.dataset.name });
+    }
+  });
 }

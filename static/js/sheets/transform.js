@@ -2,6 +2,7 @@
 //
 // It preserves the author's intent. Convergence does not depend on it, because every editor applies the log in the same order.
 
+import { isChartOperation, withChartFormulas, withShiftedAnchor } from "./charts/operations.js";
 import { MAX_COLUMNS, copyFormula, overlap, renameSheet, shiftEdge, shiftFormula, shiftRange, spanOf, withSpan } from "./references.js";
 import { shiftRule, slotOf, withRuleFormulas, withoutRanges } from "./rules.js";
 import { apply, cellOf, sheetOf, shiftFilter, splitSpan, withFormula } from "./workbook.js";
@@ -216,7 +217,7 @@ function widened(sort, { cells }) {
 /** @param {Operation} own @param {Named} other @returns {Operation | null} */
 function withReferencesAfter(own, other) {
   const name = other.sheetName;
-  if ((own.op !== "set" && own.op !== "rule") || !name || !movesCells(other)) {
+  if ((own.op !== "set" && own.op !== "rule" && !isChartOperation(own)) || !name || !movesCells(other)) {
     return own;
   }
   /** @param {string} formula */
@@ -229,6 +230,9 @@ function withReferencesAfter(own, other) {
     }
     return other.op === "remove_sheet" ? renameSheet(formula, name, null, []) : formula;
   };
+  if (isChartOperation(own)) {
+    return withChartFormulas(own, change);
+  }
   if (own.op === "rule") {
     // Its ranges move here too, because that has to precede the change of its formulas.
     const isShifted = own.sheet === other.sheet && (other.op === "insert" || other.op === "delete");
@@ -301,6 +305,9 @@ function pastShift(operation, shift, lost, isFirst) {
       const range = shiftRange(operation.range, shift);
       return range ? [{ ...operation, range }] : [];
     }
+    case "add_chart":
+    case "edit_chart":
+      return [withShiftedAnchor(operation, shift)];
     case "filter":
       return [{ ...operation, filter: operation.filter && shiftFilter(operation.filter, shift) }];
     case "reorder":

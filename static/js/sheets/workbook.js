@@ -3,6 +3,7 @@
 // `apply` returns a new workbook, which shares the unchanged sheets and rows. All versions share one list of styles, which only grows.
 
 import { mapChartFormulas, shiftChart } from "./charts/model.js";
+import { chartsAfter } from "./charts/operations.js";
 import { mapSetupFormulas, shiftBreaks } from "./print/setup.js";
 import { markResults, resizeArrays } from "./arrays.js";
 import {
@@ -42,7 +43,7 @@ import { extendedRange, fitFilter, nameColumns, renameColumns, replaceReferences
  * @typedef {{op: "copy_sheet", sheet: number, name: string, at: number, source: number}} CopySheet
  * @typedef {{op: "rule", sheet: number, rule: import("./rules.js").Rule, removed?: boolean}} SetRule
  * @typedef {{op: "comment", sheet: number, row: number, column: number, text: string, author?: string}} SetComment
- * @typedef {SetRule | SetComment | SetCells | SetStyle | Shift | Reorder | Resize | ExtendTable | ExtendRanges | CopySheet | {op: "merge", sheet: number, range: Range, merged: boolean}
+ * @typedef {import("./charts/operations.js").ChartOperation | SetRule | SetComment | SetCells | SetStyle | Shift | Reorder | Resize | ExtendTable | ExtendRanges | CopySheet | {op: "merge", sheet: number, range: Range, merged: boolean}
  *   | {op: "freeze", sheet: number, rows: number, columns: number} | {op: "filter", sheet: number, filter: Filter | null}
  *   | {op: "add_sheet", sheet: number, name: string, at: number} | {op: "rename_sheet", sheet: number, name: string}
  *   | {op: "move_sheet", sheet: number, at: number} | {op: "hide_sheet", sheet: number, hidden: boolean}
@@ -172,6 +173,10 @@ function applyOne(workbook, operation) {
       return changed({ rules: withRule(sheet.rules, operation) });
     case "comment":
       return changed({ comments: withComment(sheet.comments, operation) });
+    case "add_chart":
+    case "edit_chart":
+    case "remove_chart":
+      return changed({ charts: chartsAfter(sheet, operation) });
     case "freeze":
       return changed({ frozen: [operation.rows, operation.columns] });
     case "filter": {

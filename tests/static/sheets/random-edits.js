@@ -27,7 +27,10 @@ export function randomOperation(draw, { sheets }) {
   const span = { axis: pick("rows", "rows", "columns"), at: draw(6), count: 1 + draw(2) };
   const f = pick("SUM(A2:$C$5)", `'${pick(...sheets).name}'!B3&"A1"`, "LOG10(B$4)+D2", "COUNT(B:C,3:4)");
   const name = pick("Costs", "My costs", "Q1");
+  const anchor = { start: [top, left, 2, 3], size: [100, 200] };
+  const series = [{ kind: pick("column", "pie"), values: `'${pick(...sheets).name}'!$B$2:$B$${2 + height}` }];
   return { sheet: pick(sheets[0], sheets[0], ...sheets).id, ...pick(
+    { id: 1 + draw(2), ...pick({ op: "add_chart", chart: { anchor, series } }, { op: "edit_chart", ...pick({ anchor }, { series }) }, { op: "remove_chart" }) },
     { op: "set", cells: [[top, left, `v${draw(1000)}`], [draw(8), draw(5), pick(null, 7, true)]] },
     { op: "set", cells: [[top, left, { f }]] },
     { op: "insert", ...span },
@@ -54,6 +57,7 @@ export function described({ sheets, styles }) {
     frozen: sheet.frozen ?? [0, 0],
     filter: sheet.filter?.range,
     rules: (sheet.rules ?? []).map(({ ranges, formulas }) => `${ranges} ${formulas}`).sort(),
+    charts: (sheet.charts ?? []).map(({ id, anchor, series: [{ kind, values }] }) => `${id} ${anchor.start}: ${kind} ${values}`).sort(),
     comments: (sheet.comments ?? []).map(({ row, column, text }) => `${row},${column}: ${text}`).sort(),
   }))));
 }

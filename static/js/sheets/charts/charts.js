@@ -4,7 +4,9 @@ import { tr } from "../../core/i18n.js";
 import { contains, core, library, sheets, unitId } from "../grid/library.js";
 import { ownSelection } from "../grid/selections.js";
 import { columnName } from "../references.js";
+import { sheetOf } from "../workbook.js";
 import { isPending, readChart } from "./data.js";
+import { chartOf } from "./operations.js";
 import { describeChart, loadLibrary, paintChart } from "./painting.js";
 import { boxOf } from "./placement.js";
 
@@ -17,6 +19,8 @@ const FADED = 0.12;
 const DAYS_BEFORE_1904 = 1462;
 // Redrawing is debounced, so that charts do not slow down typing and dragging.
 const DELAY_MS = 80;
+// A tap selects both a chart and the cell beneath it.
+const isTouched = matchMedia("(pointer: coarse)").matches;
 
 /** Return the visible charts of a sheet. @param {View} view @param {Sheet} sheet */
 function chartsOf(view, sheet) {
@@ -46,37 +50,64 @@ export function picturesOf(view, sheet) {
   }));
 }
 
-/** A chart drawn in Univer's scene, so that it scrolls and zooms with the grid. Clicks pass through to the cells beneath it. */
-class Shape {
+/** A chart drawn in Univer's scene, so that it scrolls and zooms with the grid. frames.js takes its clicks. */
+export class Shape {
   isFaded = false;
+  /** Where it is while it is dragged. @type {import("./placement.js").Rectangle | null} */
+  preview = null;
+  /** The size of the row and column headers. */
+  origin = [0, 0];
   /** @type {HTMLCanvasElement | null} */
   #canvas = null;
   #sharpness = 0;
 
-  /** @param {View} view @param {import("./data.js").ChartData} data @param {import("./placement.js").Box} box @param {number} index */
-  constructor(view, data, box, index) {
+  /** @param {View} view @param {number} sheet @param {import("./data.js").ChartData} data @param {import("./placement.js").Box} box @param {number} index */
+  constructor(view, sheet, data, box, index) {
     this.view = view;
+    this.sheet = sheet;
+    this.id = data.id ?? 0;
     this.data = data;
     this.box = box;
     this.rect = new Rect(`chart-${index}`, { width: box.width, height: box.height, evented: false, zIndex: 100 + index });
     this.rect._draw = (/** @type {CanvasRenderingContext2D} */ context) => this.#draw(context);
   }
 
+  /** The chart as the workbook has it now. Drawing can lag behind. @returns {import("./model.js").Chart} */
+  get chart() {
+    return chartOf(sheetOf(this.view.session.workbook, this.sheet), this.id) ?? { anchor: this.data.anchor, unsupported: "empty" };
+  }
+
+  /** @param {number} sharpness */
+  paint(sharpness) {
+    return paintChart(this.data, this.box, sharpness, formatFor(this.view));
+  }
+
+  /** @param {import("./placement.js").Rectangle | null} preview */
+  showAt(preview) {
+    this.preview = preview;
+    const { x, y, width, height } = preview ?? this.box;
+    this.rect.transformByState({ left: this.origin[0] + x, top: this.origin[1] + y, width, height });
+    this.rect.makeDirty(true);
+  }
+
   /** @param {CanvasRenderingContext2D} context */
   #draw(context) {
     const sharpness = Math.ceil(devicePixelRatio * this.view.book.getActiveSheet().getZoomRatio() * 2) / 2;
     if (!this.#canvas || sharpness !== this.#sharpness) {
-      this.#canvas = paintChart(this.data, this.box, sharpness, formatFor(this.view));
+      this.#canvas = this.paint(sharpness);
       this.#sharpness = sharpness;
     }
     context.globalAlpha = this.isFaded ? FADED : 1;
-    context.drawImage(this.#canvas, 0, 0, this.box.width, this.box.height);
+    context.drawImage(this.#canvas, 0, 0, this.rect.width, this.rect.height);
     context.globalAlpha = 1;
   }
 }
 
-/** @param {View} view @param {HTMLElement} list gets the text alternatives */
-export async function showCharts(view, list) {
+/**
+ * Keep the charts drawn, and return a function that draws them at once.
+ * @param {View} view @param {HTMLElement} list gets the text alternatives @param {(shapes: Shape[]) => void} onShow
+ */
+export async function showCharts(view, list, onShow) {
   const render = view.get(IRenderManagerService).getRenderUnitById(unitId);
   const skeletons = render.with(library("sheets-ui").SheetSkeletonManagerService);
   /** @type {Map<string, Shape>} The drawn charts, keyed by everything that affects their appearance. */
@@ -86,7 +117,7 @@ export async function showCharts(view, list) {
   let shownSheet = 0;
 
   function fade() {
-    const active = hasMoved && ownSelection(view)?.primary;
+    const active = hasMoved && !isTouched && ownSelection(view)?.primary;
     for (const shape of shapes.values()) {
       const isFaded = Boolean(active) && contains(shape.box.range, active.startRow, active.startColumn);
       if (isFaded !== shape.isFaded) {
@@ -103,15 +134,16 @@ export async function showCharts(view, list) {
     shownSheet = sheet?.id;
     shapes = new Map((sheet && skeleton ? chartsOf(view, sheet) : []).map(({ chart, box }, index) => {
       const current = readChart(view, sheet.id, chart);
-      const data = isPending(current) && earlier[index] ? earlier[index].data : current;
-      const key = JSON.stringify([index, data, box]);
-      return [key, old.get(key) ?? new Shape(view, data, box, index)];
+      const data = (isPending(current) && earlier.find(({ id }) => id === (chart.id ?? 0))?.data) || current;
+      const key = JSON.stringify([sheet.id, index, data, box]);
+      return [key, old.get(key) ?? new Shape(view, sheet.id, data, box, index)];
     }));
     [...old].filter(([key]) => !shapes.has(key)).forEach(([, { rect }]) => rect.dispose());
-    for (const [key, { rect, box }] of shapes) {
-      rect.translate(skeleton.rowHeaderWidthAndMarginLeft + box.x, skeleton.columnHeaderHeightAndMarginTop + box.y);
+    for (const [key, shape] of shapes) {
+      shape.origin = [skeleton.rowHeaderWidthAndMarginLeft, skeleton.columnHeaderHeightAndMarginTop];
+      shape.showAt(shape.preview);
       if (!old.has(key)) {
-        render.scene.addObject(rect, 1);
+        render.scene.addObject(shape.rect, 1);
       }
     }
     list.replaceChildren(...[...shapes.values()].map(({ data, box: { range: [row, column] } }) => (
@@ -119,6 +151,7 @@ export async function showCharts(view, list) {
     list.hidden = !shapes.size;
     fade();
     render.scene.makeDirty();
+    onShow([...shapes.values()]);
   }
 
   await loadLibrary().catch(() => {}); // Each chart then says so.
@@ -135,4 +168,5 @@ export async function showCharts(view, list) {
     }
   });
   show();
+  return show;
 }

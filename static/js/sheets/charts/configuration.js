@@ -1,25 +1,19 @@
 // Builds the Chart.js configuration for a spreadsheet chart and its values.
 
+import { tr } from "../../core/i18n.js";
+import { automaticColor, isRound } from "./model.js";
+import { equationOf, fitTrend } from "./trend.js";
+
 /** @typedef {import("./data.js").ChartData} ChartData */
 /** @typedef {import("./data.js").PlottedSeries} PlottedSeries */
 /** @typedef {import("./model.js").ChartAxis} ChartAxis */
 /** @typedef {(pattern: string, value: number) => string} Format */
 
-const OFFICE_COLORS = ["#4472c4", "#ed7d31", "#a5a5a5", "#ffc000", "#5b9bd5", "#70ad47"];
-// Variants of the theme colours for further series, as [grey level to mix in, its share].
-const MIXTURES = [[0, 0], [0, 0.4], [255, 0.4], [0, 0.2], [255, 0.2]];
 // The ratio of the longest to the shortest month. Date steps within this ratio count as evenly spaced.
 const EVEN_STEPS = 31 / 28;
 const MAX_LABEL_LENGTH = 40;
+const TREND_STEPS = 60;
 const BARS = ["column", "bar"];
-
-/** @param {ChartData} chart @param {number} index */
-function automaticColor({ palette }, index) {
-  const colors = palette?.length ? palette : OFFICE_COLORS;
-  const color = colors[index % colors.length];
-  const [other, share] = MIXTURES[Math.floor(index / colors.length) % MIXTURES.length];
-  return `rgb(${[1, 3, 5].map((at) => Math.round(parseInt(color.slice(at, at + 2), 16) * (1 - share) + other * share))})`;
-}
 
 /** @param {string} color */
 const cssColor = (color) => (color === "none" ? "transparent" : color);
@@ -100,13 +94,12 @@ function xValuesOf({ categories, values }) {
 function labelsOf(chart, { labels = [], values, kind }, format) {
   const categories = labels.length ? categoriesOf(chart) : [];
   const total = sizeOf(values.map(({ value }) => value));
-  const isRound = kind === "pie" || kind === "doughnut";
   return values.map(({ value, text }, at) => {
     if (value === null || !labels.length) {
       return "";
     }
     /** @type {Record<string, string>} */
-    const texts = { category: shortened(categories[at].text), value: text, percent: isRound && total ? format("0%", Math.abs(value) / total) : "" };
+    const texts = { category: shortened(categories[at].text), value: text, percent: isRound(kind) && total ? format("0%", Math.abs(value) / total) : "" };
     return labels.map((each) => texts[each]).filter(Boolean).join("; ");
   });
 }
@@ -120,7 +113,7 @@ function roundConfiguration(chart, format) {
     const own = new Map(series.point_colors);
     return {
       data: series.values.map(({ value }) => Math.abs(value ?? 0)),
-      backgroundColor: series.values.map((_, at) => cssColor(own.get(at) ?? automaticColor(chart, at))),
+      backgroundColor: series.values.map((_, at) => cssColor(own.get(at) ?? automaticColor(chart.palette, at))),
       borderWidth: 1,
       texts: labelsOf(chart, series, format),
     };
@@ -160,7 +153,7 @@ const isStackedBar = ({ kind, stacking }) => BARS.includes(kind) && Boolean(stac
 /** @param {ChartData} chart @param {PlottedSeries} series @param {number} index */
 function lookOf(chart, series, index) {
   const { kind, stacking } = series;
-  const color = cssColor(series.color || automaticColor(chart, index));
+  const color = cssColor(series.color || automaticColor(chart.palette, index));
   if (BARS.includes(kind)) {
     const own = new Map(series.point_colors);
     const backgroundColor = own.size ? series.values.map((_, at) => cssColor(own.get(at) ?? color)) : color;
@@ -174,6 +167,54 @@ function lookOf(chart, series, index) {
   }
   const spanGaps = chart.blanks === "span" || series.values.every(({ value, text }) => value !== null || text);
   return { ...line, showLine: Boolean(series.has_line), pointRadius: series.has_markers ? 3 : 0, borderWidth: 2, tension: series.is_smooth ? 0.3 : 0, spanGaps };
+}
+
+/**
+ * Return the trend line of each series that wants one. Its `fit` is null if the values have none, and `xs` are those of all points.
+ * @param {ChartData} chart
+ */
+function trendsOf(chart) {
+  return chart.series.flatMap((series, index) => {
+    if (!series.trend || series.trend === "other" || series.stacking || isRound(series.kind)) {
+      return [];
+    }
+    const isNumeric = series.kind === "scatter" || chart.category_axis?.has_dates;
+    const xs = xValuesOf({ ...series, categories: isNumeric ? series.categories : [] });
+    const points = numbersOf(chart, series).flatMap((y, at) => (y === null || xs[at] === null ? [] : [[xs[at], y]]));
+    return [{ series, index, xs, fit: fitTrend(series.trend, points) }];
+  });
+}
+
+/** Return the equations of a chart's trend lines, and why one is missing. @param {ChartData} chart @param {(value: number) => string} write */
+export function trendTexts(chart, write) {
+  return trendsOf(chart).flatMap(({ series: { name, shows_equation: showsEquation }, fit }) => {
+    if (!fit) {
+      return tr("This type of trend line does not fit the values of “{name}”.", { name });
+    }
+    return showsEquation ? (chart.series.length > 1 ? `${shortened(name)}: ` : "") + equationOf(fit, write) : [];
+  });
+}
+
+/** @param {ChartData} chart @param {boolean} isNumeric whether the first axis has numbers or dates @param {string} along @param {string} up */
+function trendDatasets(chart, isNumeric, along, up) {
+  return trendsOf(chart).flatMap(({ series, index, xs, fit }) => {
+    if (!fit) {
+      return [];
+    }
+    const known = xs.flatMap((x) => x ?? []);
+    const [first, last] = [Math.min(...known), Math.max(...known)];
+    const steps = Array.from({ length: TREND_STEPS + 1 }, (_, step) => first + ((last - first) * step) / TREND_STEPS);
+    const color = series.color?.startsWith("#") ? series.color : automaticColor(chart.palette, index);
+    return {
+      type: "line",
+      label: shortened(tr("Trend of {name}", { name: series.name })),
+      data: isNumeric ? steps.map((x) => ({ [along]: x, [up]: fit.at(x) })) : xs.map((x) => (x === null ? null : fit.at(x))),
+      texts: [],
+      [`${along}AxisID`]: "categories",
+      [`${up}AxisID`]: series.is_secondary ? "second" : "first",
+      stack: `trend ${index}`, borderColor: color, backgroundColor: "transparent", borderDash: [6, 4], borderWidth: 2, pointRadius: 0, spanGaps: true,
+    };
+  });
 }
 
 /** @param {ChartData} chart @param {Format} format */
@@ -222,7 +263,7 @@ function cartesianConfiguration(chart, format) {
     }
   }
   const labels = isScatter || isTimed ? [] : categories.map(({ text }) => shortened(text));
-  return { type: hasBars ? "bar" : "line", data: { labels, datasets }, options: { indexAxis: along, scales } };
+  return { type: hasBars ? "bar" : "line", data: { labels, datasets: [...datasets, ...trendDatasets(chart, isScatter || isTimed, along, up)] }, options: { indexAxis: along, scales } };
 }
 
 /**
@@ -230,5 +271,5 @@ function cartesianConfiguration(chart, format) {
  * @param {ChartData} chart @param {Format} format @returns {any}
  */
 export function configurationOf(chart, format) {
-  return ["pie", "doughnut"].includes(chart.series[0].kind) ? roundConfiguration(chart, format) : cartesianConfiguration(chart, format);
+  return isRound(chart.series[0].kind) ? roundConfiguration(chart, format) : cartesianConfiguration(chart, format);
 }

@@ -183,8 +183,11 @@ export function readChart(view, id, chart) {
   if (reader.isUncertain) {
     data.notes.push(tr("Some values are random, or not calculated here."));
   }
-  if (chart.is_incomplete) {
-    data.notes.push(tr("Trend lines, error bars and shapes are not shown."));
+  if (data.series.some(({ kind, categories }) => kind === "scatter" && categories.some(({ value, text }) => value === null && text && text !== "#N/A"))) {
+    data.notes.push(tr("Some x values are text, so the points are numbered instead."));
+  }
+  if (chart.is_incomplete || data.series.some(({ trend }) => trend === "other")) {
+    data.notes.push(tr("Error bars, shapes and some trend lines are not shown."));
   }
   return data;
 }

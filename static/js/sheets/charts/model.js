@@ -6,14 +6,33 @@ import { shiftEdge } from "../references.js";
 /**
  * @typedef {{start: number[], end?: number[], size?: number[], moves?: string}} Anchor
  * @typedef {{kind: string, values: string, categories?: string, name?: string, color?: string, point_colors?: [number, string][], stacking?: string,
- *   is_secondary?: boolean, has_line?: boolean, has_markers?: boolean, is_smooth?: boolean, labels?: string[]}} Series
+ *   is_secondary?: boolean, has_line?: boolean, has_markers?: boolean, is_smooth?: boolean, labels?: string[], trend?: string,
+ *   shows_equation?: boolean}} Series
  * @typedef {{title?: string, minimum?: number, maximum?: number, format?: string, is_logarithmic?: boolean, is_reversed?: boolean,
  *   is_hidden?: boolean, has_dates?: boolean}} ChartAxis
- * @typedef {{anchor: Anchor, title?: string, description?: string, unsupported?: string, is_incomplete?: boolean, series?: Series[], palette?: string[],
+ * @typedef {{anchor: Anchor, id?: number, has_extras?: boolean, title?: string, description?: string, unsupported?: string, is_incomplete?: boolean, series?: Series[], palette?: string[],
  *   category_axis?: ChartAxis, value_axis?: ChartAxis, second_axis?: ChartAxis, legend?: string, blanks?: string, includes_hidden?: boolean}} Chart
  */
 
 export const AXES = /** @type {const} */ (["category_axis", "value_axis", "second_axis"]);
+const OFFICE_COLORS = ["#4472c4", "#ed7d31", "#a5a5a5", "#ffc000", "#5b9bd5", "#70ad47"];
+// Variants of the theme colours for further series, as [grey level to mix in, its share].
+const MIXTURES = [[0, 0], [0, 0.4], [255, 0.4], [0, 0.2], [255, 0.2]];
+
+/** @param {string} kind */
+export const isRound = (kind) => kind === "pie" || kind === "doughnut";
+
+/** Return the formula for a fixed text. @param {string} text */
+export const quoted = (text) => text && `"${text.replaceAll('"', '""')}"`;
+
+/** Return the colour of a series or slice that has none of its own. @param {string[] | undefined} palette @param {number} index */
+export function automaticColor(palette, index) {
+  const colors = palette?.length ? palette : OFFICE_COLORS;
+  const color = colors[index % colors.length];
+  const [other, share] = MIXTURES[Math.floor(index / colors.length) % MIXTURES.length];
+  const channels = [1, 3, 5].map((at) => Math.round(parseInt(color.slice(at, at + 2), 16) * (1 - share) + other * share));
+  return `#${channels.map((each) => each.toString(16).padStart(2, "0")).join("")}`;
+}
 
 /**
  * Return a chart with its anchor moved for inserted or deleted rows or columns. It mirrors `_shift_anchor` in xlsx/attachments.py.
@@ -40,13 +59,15 @@ export function shiftChart(chart, shift) {
  * @param {import("../workbook.js").Sheet} sheet @param {(formula: string) => string} change
  */
 export function mapChartFormulas(sheet, change) {
+  return sheet.charts ? { ...sheet, charts: sheet.charts.map((chart) => mapFormulasOf(chart, change)) } : sheet;
+}
+
+/** @template {Partial<Chart>} Fields @param {Fields} chart @param {(formula: string) => string} change @returns {Fields} */
+export function mapFormulasOf(chart, change) {
   const changed = (/** @type {string | undefined} */ formula) => formula && change(formula);
-  const charts = sheet.charts?.map((chart) => {
-    const series = chart.series?.map((each) => ({ ...each, values: change(each.values), categories: changed(each.categories), name: changed(each.name) }));
-    const axes = AXES.map((name) => [name, chart[name] && { ...chart[name], title: changed(chart[name].title) }]);
-    return { ...chart, ...Object.fromEntries(axes), title: changed(chart.title), series };
-  });
-  return charts ? { ...sheet, charts } : sheet;
+  const series = chart.series?.map((each) => ({ ...each, values: change(each.values), categories: changed(each.categories), name: changed(each.name) }));
+  const axes = AXES.map((name) => [name, chart[name] && { ...chart[name], title: changed(chart[name].title) }]);
+  return { ...chart, ...Object.fromEntries(axes), title: changed(chart.title), series };
 }
 
 /**

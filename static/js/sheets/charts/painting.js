@@ -1,7 +1,7 @@
 // Paints a chart on a canvas with Chart.js. The background is white even in the dark theme, because the file's colours assume that.
 
 import { tr } from "../../core/i18n.js";
-import { categoriesOf, configurationOf } from "./configuration.js";
+import { categoriesOf, configurationOf, trendTexts } from "./configuration.js";
 import { kindNameOf } from "./data.js";
 
 /** @typedef {import("./data.js").ChartData} ChartData */
@@ -86,9 +86,10 @@ function paintNotice(context, chart, width, height) {
  */
 function paintPlot(context, chart, width, height, format) {
   const configuration = configurationOf(chart, format);
+  const remarks = [...trendTexts(chart, (value) => format("General", value)), chart.notes.join(" ")].filter(Boolean);
   const plugins = {
     title: { display: Boolean(chart.title), text: wrap(context, chart.title, TITLE_FONT, width).slice(0, 3), font: TITLE_FONT, padding: { bottom: MARGIN } },
-    subtitle: { display: chart.notes.length > 0, text: wrap(context, chart.notes.join(" "), NOTE_FONT, width), font: NOTE_FONT, color: "#8a5a00", position: "bottom" },
+    subtitle: { display: remarks.length > 0, text: remarks.flatMap((each) => wrap(context, each, NOTE_FONT, width)), font: NOTE_FONT, color: chart.notes.length ? "#8a5a00" : "#404040", position: "bottom" },
     legend: { display: Boolean(chart.legend), position: chart.legend || "right", labels: { boxWidth: 12, sort: (/** @type {any} */ one, /** @type {any} */ other) => one.datasetIndex - other.datasetIndex || 0 } },
   };
   const options = { ...configuration.options, plugins, responsive: false, animation: false, events: [], devicePixelRatio: context.getTransform().a, layout: { padding: MARGIN } };
@@ -132,5 +133,5 @@ export function describeChart(chart) {
     return `${name}: ${points.join("; ")}${values.length > MAX_SPOKEN_POINTS ? "; …" : "."}`;
   });
   const heading = [kindNameOf(chart), chart.title].filter(Boolean).join(": ");
-  return [`${heading}.`, chart.description, chart.problem, ...series, ...chart.notes].filter(Boolean).join(" ");
+  return [`${heading}.`, chart.description, chart.problem, ...series, ...(chart.problem ? [] : trendTexts(chart, String)), ...chart.notes].filter(Boolean).join(" ");
 }

@@ -64,7 +64,7 @@ const menuTexts = () => ({
 });
 
 /**
- * Add or correct the ARIA attributes of Univer's controls, for screen readers.
+ * Add or correct the ARIA attributes and tooltips of Univer's controls.
  * @param {HTMLElement} container
  */
 function nameControls(container) {
@@ -74,16 +74,42 @@ function nameControls(container) {
   all('[data-u-command$="function.common"]').forEach((each) => (each.ariaLabel = each.textContent || each.ariaLabel));
   all('[data-u-comp="sheet-bar-append-button"]').forEach((each, index) => (each.ariaLabel ??= index ? tr("All sheets") : tr("Add a sheet")));
   all('[data-u-comp="defined-name"] input').forEach((each) => (each.ariaLabel = tr("Selected cells")));
+  all('[data-u-comp="ribbon-toolbar"]').forEach((each) => (each.ariaLabel = tr("Formatting")));
+  // They are live regions, and would be two landmarks with the same name.
+  all("section[aria-live][aria-label]").forEach((each) => each.removeAttribute("aria-label"));
+  all('[data-u-comp="formula-bar-actions"] > span').forEach((each, index) => each.setAttribute("title", [tr("Cancel"), tr("Apply"), tr("Insert a function")][index]));
+  // Univer has tooltips only for the commands in its toolbar.
+  all("button[aria-label]:not([title], [data-u-command], [data-u-command] *)").forEach((each) => each.setAttribute("title", each.ariaLabel ?? ""));
+}
+
+/**
+ * Present the sheet tabs of a touch screen as buttons. The active one contains a menu button, which an ARIA tab must not.
+ * @param {HTMLElement} container
+ */
+function nameTouchTabs(container) {
+  container.querySelector('[data-u-comp="app-layout"] header [role="tablist"]')?.setAttribute("role", "toolbar");
+  for (const tab of container.querySelectorAll('[data-u-comp="app-layout"] header [role="toolbar"] [aria-selected]')) {
+    Object.assign(tab.children[0], { role: "button", ariaCurrent: tab.ariaSelected });
+    Object.assign(tab, { role: "group", ariaSelected: null });
+    tab.removeAttribute("aria-controls");
+  }
 }
 
 /** @param {HTMLElement} container @param {boolean} isCsv @param {() => void} onSwitchedOff is called for a key or button that cannot be hidden */
 export function startUniver(container, isCsv, onSwitchedOff) {
   const locale = ownLanguage.replace("-", "");
   const dark = matchMedia("(prefers-color-scheme: dark)");
-  new MutationObserver(() => nameControls(container)).observe(container, { childList: true, subtree: true });
+  // Univer's dark mode would invert the colours of cells, which can have a meaning. This class darkens only its bars and dialogs.
+  const followTheme = () => document.documentElement.classList.toggle("univer-dark", dark.matches);
+  dark.addEventListener("change", followTheme);
+  new MutationObserver(() => {
+    followTheme();
+    nameControls(container);
+    nameTouchTabs(container);
+  }).observe(container, { childList: true, subtree: true });
   const locales = { [locale]: core.mergeLocales(...texts.names.map(texts.require)) };
   Object.assign(locales[locale]["sheets-ui"].rightClick, menuTexts());
-  const univer = new core.Univer({ locale, locales, darkMode: dark.matches, logLevel: core.LogLevel.ERROR, logCommandExecution: false, undoRedoHistoryLimit: 20 });
+  const univer = new core.Univer({ locale, locales, logLevel: core.LogLevel.ERROR, logCommandExecution: false, undoRedoHistoryLimit: 20 });
   const off = [...NEVER, ...(isCsv ? NOT_IN_CSV : [])];
   const menu = Object.fromEntries([...off, ...REPEATED, ...RARE].map((id) => [id, { hidden: true }]));
   const isTouched = matchMedia("(pointer: coarse)").matches;
@@ -125,7 +151,6 @@ export function startUniver(container, isCsv, onSwitchedOff) {
   if (Object.values(core.LocaleType).includes(`${spoken}${country}`)) {
     injector.get(core.RegionService).setRegion(`${spoken}${country}`);
   }
-  dark.addEventListener("change", () => injector.get(core.ThemeService).setDarkMode(dark.matches));
   for (const method of ["executeCommand", "syncExecuteCommand"]) {
     override(injector.get(core.ICommandService), method, (execute, id, ...rest) => {
       // Parts of a cell's text cannot be formatted.

@@ -2,6 +2,7 @@
 // Here a `sheet` is part of our workbook, and a `worksheet` is Univer's counterpart.
 
 import { reachOf } from "../charts/model.js";
+import { CHART_OPERATIONS } from "../charts/operations.js";
 import { MAX_COLUMNS, MAX_ROWS } from "../references.js";
 import { tablesOf } from "../tables.js";
 import { sheetOf } from "../workbook.js";
@@ -13,7 +14,7 @@ import { toGridStyle } from "./styles.js";
 export const MAX_LINES = { rows: MAX_ROWS, columns: MAX_COLUMNS };
 const SPARE_LINES = { rows: 1000, columns: 26 };
 const { STRING, FORCE_STRING, NUMBER, BOOLEAN } = core.CellValueType;
-const LOCAL_OPERATIONS = ["rule", "comment", "set", "resize", "merge", "freeze", "filter", "extend_table", "extend_ranges"];
+const LOCAL_OPERATIONS = ["rule", "comment", "set", "resize", "merge", "freeze", "filter", "extend_table", "extend_ranges", ...CHART_OPERATIONS];
 // A mutation of more cells takes longer than measuring the sheet again.
 const MAX_MUTATED_RESULTS = 1000;
 const SHIFTING_COMMAND = /^sheet\.command\.(insert|remove)-(row|col)$/;

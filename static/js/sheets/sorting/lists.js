@@ -19,7 +19,7 @@ import { formulaAt, isBalance, isFilledDown, isRunning, isTotal, pairedAreas, re
 
 const MAX_HEADING_ROWS = 8;
 const NUMERIC_TEXT = /^\s*-?\d[\d.,]*\s*$/;
-const TOTAL_LABEL = /^\s*((grand|sub)[ -]?)?(totals?|sum|summe|zwischensumme|gesamt(summe)?|somme|suma|合计|总计|小计)\s*:?\s*$/i;
+export const TOTAL_LABEL = /^\s*((grand|sub)[ -]?)?(totals?|sum|summe|zwischensumme|gesamt(summe)?|somme|suma|合计|总计|小计)\s*:?\s*$/i;
 
 /** @param {number} first @param {number} last */
 const span = (first, last) => Array.from({ length: Math.max(0, last - first + 1) }, (_, index) => first + index);
