@@ -33,7 +33,9 @@ class TemplateFolder:
 
 async def template_folders(home: Home) -> list[TemplateFolder]:
     """Return the user's own templates, and then those of their groups. Leave out folders without any."""
-    roots = {"": ROOT} | {each.name: each.place.shared for each in await home.teams.all()}
+    roots = {"": ROOT}
+    for each in await home.teams.all():
+        roots[each.name] = each.place.seen_id(each.place.folder_id)
     found = await gather(_templates_in(home, team, root) for team, root in roots.items())
     return [each for each in found if each.files]
 

@@ -29,7 +29,6 @@ from penncloud.web.core.request import WebRequest
 from penncloud.web.files._arguments import read_arguments
 from penncloud.web.files._entries import (
     FilePages,
-    icon,
     name_warning,
     url_of,
     with_error_responses,
@@ -48,7 +47,6 @@ class _TemplatePages(FilePages):
             "files/template-menu.html",
             folders=await template_folders(self._home(request)),
             copy_name=self._copies.name_for,
-            icon_of=icon,
             folder_url=lambda team: url_of(filter(None, (team, FOLDER_NAME))),
         )
 

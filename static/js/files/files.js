@@ -14,6 +14,7 @@ import { Folders } from "./folders.js";
 import { entryOf, Listing } from "./listing.js";
 import { hideWarning, showWarningOf } from "./name-warning.js";
 import { share } from "./share.js";
+import { offerTemplates } from "./templates.js";
 import { isChanging, keysOf, whenAnswered } from "./unanswered.js";
 import { Uploads } from "./uploads.js";
 
@@ -232,9 +233,9 @@ listing.table.addEventListener("click", (event) => {
 // Toolbar
 
 /** Create an entry. Its name may be that of one which the user has just deleted, moved or renamed. */
-async function create(url, folder, name) {
+async function create(url, folder, name, template = null) {
   await whenAnswered([folder, ...keysOf(folder, [{ name }, { name: `${name}.md` }, { name: `${name}.xlsx` }])]);
-  return postJson(url, { folder, name });
+  return postJson(url, template ? { ...template, target: folder, new_name: name } : { folder, name });
 }
 
 async function createFolder() {
@@ -249,11 +250,11 @@ async function createFolder() {
   }
 }
 
-async function createAndOpen(url, title, value) {
+async function createAndOpen(url, title, value, template = null) {
   const folder = listing.folder;
   const created = await askName({
     title, label: tr("Name"), value, action: tr("Create"),
-    act: (name) => create(url, folder, name),
+    act: (name) => create(url, folder, name, template),
   });
   if (created?.warning) {
     await choose({ title, text: created.warning, choices: [["open", tr("Continue"), "primary"]] });
@@ -262,6 +263,12 @@ async function createAndOpen(url, title, value) {
     location.assign(created.edit);
   }
 }
+
+offerTemplates(
+  root.querySelector("#new-menu"),
+  (template, name) => attempt(() => createAndOpen("/file/templates", tr("New file from this template"), name, template)),
+  showProblem,
+);
 
 const newButton = document.querySelector('.sidebar [popovertarget="new-menu"]');
 

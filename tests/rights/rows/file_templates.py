@@ -1,7 +1,7 @@
 """Templates and editable copies, after docs/using/file-templates.md."""
 
 from tests.rights.rows.files import FILE, OWN, SHARED, TEAM
-from tests.rights.table import EDIT, GUEST, READ, USERS, Section, changes, does
+from tests.rights.table import EDIT, READ, WITH_GUEST, Section, changes, does
 
 
 def build(world):
@@ -17,5 +17,5 @@ COPIES = [
 
 SECTIONS = [
     Section("file_templates", (OWN, SHARED, TEAM), "files", COPIES),
-    Section("template_menu", [OWN], "files", [does("GET /file/templates", USERS | {GUEST})]),
+    Section("template_menu", [OWN], "files", [does("GET /file/templates", WITH_GUEST)]),
 ]

@@ -5,12 +5,15 @@ from contextlib import closing
 from pathlib import Path
 from urllib.parse import urlencode
 
+from penncloud.rpc.registration import COMPATIBILITY_FLOOR
+from penncloud.services.base.migrations import DataVersion, UpgradePending
 from penncloud.services.mail.mailbox.withheld import PIECES
 from tests.edits.open_form import OpenForm
 from tests.rights.servers import Servers
 from tests.rights.world import PASSWORD
 from tests.services.backups.restoring import back_up, restore
 from tests.visibility.client import Client
+from tests.web.core.case import FrontendCase
 from tests.web.mail.delegation_case import BOX, INBOX, OUTSIDER, DelegationCase
 
 SUBMISSION = (
@@ -42,6 +45,15 @@ class GrantTests(DelegationCase):
             )
             self.assertEqual(answer.status, 409, (user, day))
             self.assertIn(problem, answer.find(r'(?s)class="problem"(.*?)</p>'))
+
+    def test_a_renamed_owner_has_only_the_new_name(self):
+        self.grant()
+        self.world.admin.do("POST /api/v1/users/ann/rename", {"name": "anna"})
+        self.assertIn('href="/mail/@anna"', self.bob.get("/mail"))
+        self.assertIn("Budget", self.bob.get("/mail/@anna"))
+        self.assertIn("Shared/anna/INBOX", self.bob.ask('IMAP LIST "" *').body)
+        self.bob.do((SUBMISSION % "").replace("ann@", "anna@"))
+        self.assertIn("Sender: bob@penncloud", self.sent_outside())
 
     def test_settings_and_filters_are_not_included(self):
         self.grant()
@@ -278,6 +290,15 @@ class PrivateMailTests(DelegationCase):
         self.assertEqual(self.wait(self.cloud.mail.usage("ann")), usage)
         self.assertFalse(self.wait(self.cloud.mail.mailbox("ann").row.has_any(PIECES)))
 
+    def test_it_is_withheld_from_the_delegates_of_a_new_owner(self):
+        self.send_link()
+        self.grant()
+        self.ken.do("PUT /api/v1/mail/delegates/bob", {"until": self.time(7200)})
+        self.wait(self.cloud.mail.hand_over("ann", "ken"))
+        self.assertEqual(self.bob.ask("GET /mail/@ann").status, 404)
+        found = self.bob.items("/mail/mailboxes/ken/search?q=reset", "messages")
+        self.assertEqual((found, len(self.ken.items("/mail/withheld", "messages"))), ([], 1))
+
     def test_only_the_owner_exports_it(self):
         async def exported(user):
             files = [each async for each in self.cloud.mail.export(user)]
@@ -287,3 +308,13 @@ class PrivateMailTests(DelegationCase):
         self.send_link()
         self.assertIn(b"Subject: Private", self.wait(exported("ann")))
         self.assertNotIn(b"Private", self.wait(exported("bob")))
+
+
+class UpgradeTests(FrontendCase):
+    async def test_delegates_wait_for_the_finalization(self):
+        """The previous release would deliver private mail to the mailbox."""
+        cloud = self.frontend.context.cloud
+        await cloud.migrations.advance(DataVersion(*[COMPATIBILITY_FLOOR] * 3))
+        ann, _ = [await cloud.accounts.create(each, PASSWORD) for each in ("ann", "bob")]
+        with self.assertRaises(UpgradePending):
+            await cloud.mail.delegation.grant("ann", "bob", cloud.environment.now() + 60, ann)

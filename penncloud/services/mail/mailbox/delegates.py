@@ -57,7 +57,10 @@ class DelegateAction(Stored, frozen=True):
     def of(
         cls, time: float, user: str, kind: ActionKind, folder: str, subjects: Collection[str]
     ) -> DelegateAction:
-        return cls(time, user, kind, folder, len(subjects), [*islice(subjects, _LOGGED_SUBJECTS)])
+        logged = list(islice(subjects, _LOGGED_SUBJECTS))
+        return cls(
+            time=time, user=user, kind=kind, folder=folder, count=len(subjects), subjects=logged
+        )
 
 
 # It is within `OVERVIEW`, so pages need no extra read, and a change is a live update.

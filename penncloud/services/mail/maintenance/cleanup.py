@@ -25,6 +25,7 @@ from penncloud.services.mail.mailbox.row import MailboxRow
 from penncloud.services.mail.mailbox.sent_records import SENT_RECORDS, SentRecords
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.sending_limits import AUTO_REPLIED, SendingLimits
+from penncloud.services.mail.sharing.notes import NOTES, delete_orphaned_notes
 from penncloud.services.mail.storage.bodies import TOMBSTONES, delete_old_tombstones
 
 # Programs that were offline for longer have to compare all messages.
@@ -65,6 +66,7 @@ async def clean_up(mailbox: Mailbox[Edit]) -> bool:
         (MESSAGES.under(JUNK), partial(_delete_expired, mailbox, JUNK)),
         (MESSAGES.under(TRASH), partial(_delete_expired, mailbox, TRASH)),
         (DELETED_FOLDERS, partial(_empty_removed_folders, mailbox)),
+        (NOTES, partial(delete_orphaned_notes, mailbox)),
     ]
     # This follows each delivery, and most of the spans are empty.
     loaded = await row.load((), [span.first(1) for span, _ in steps], max_value=0)

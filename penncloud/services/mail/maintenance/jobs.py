@@ -22,7 +22,6 @@ from penncloud.services.mail.mailbox.views import maintain_views
 from penncloud.services.mail.maintenance.cleanup import clean_up, request_purge
 from penncloud.services.mail.search.attachment_words import AttachmentWords
 from penncloud.services.mail.search.index import MailIndex
-from penncloud.services.mail.sharing.notes import delete_orphaned_notes
 from penncloud.services.previews.renderer import Renderer
 
 _DAY_S: Final = 86_400.0
@@ -78,7 +77,6 @@ class MailboxJobs:
             )
         )
         await maintain_views(mailbox)
-        await delete_orphaned_notes(mailbox)
         now = mailbox.row.now()
         if has_running_changes:
             return now + MAINTENANCE.delay_s

@@ -31,7 +31,7 @@ class InternalNote(Stored, frozen=True):
     text: str
 
 
-_NOTES: Final = MAILBOX_ROWS.columns(
+NOTES: Final = MAILBOX_ROWS.columns(
     "note/THREAD/ID", json_of(InternalNote), "an internal note on a conversation", key=(TEXT, TEXT)
 )
 
@@ -47,7 +47,7 @@ def is_id(text: str) -> bool:
 
 async def notes_on(mailbox: Mailbox[Read], thread: str) -> list[InternalNote]:
     """Return the notes on a conversation, the oldest first."""
-    return sorted(await mailbox.row.values(_NOTES.under(thread)), key=lambda each: each.time)
+    return sorted(await mailbox.row.values(NOTES.under(thread)), key=lambda each: each.time)
 
 
 @retry_on_conflict
@@ -58,7 +58,7 @@ async def add_note(
     text = text.replace("\r\n", "\n").strip()
     if not 0 < len(text) <= MAX_NOTE_CHARS:
         raise BadNote(tr("enter text of up to {limit} characters", limit=MAX_NOTE_CHARS))
-    column, existing = _NOTES[thread, id_], await notes_on(mailbox, thread)
+    column, existing = NOTES[thread, id_], await notes_on(mailbox, thread)
     if earlier := next((each for each in existing if each.id == id_), None):
         return earlier
     if len(existing) >= MAX_NOTES:
@@ -70,27 +70,27 @@ async def add_note(
 
 async def delete_note(mailbox: Mailbox[Edit], thread: str, id_: str, user: str) -> None:
     """Delete a note of the user, or any note in the user's own mailbox. Raises NotAllowed."""
-    note = await mailbox.row.get(_NOTES[thread, id_]) if is_id(id_) else None
+    note = await mailbox.row.get(NOTES[thread, id_]) if is_id(id_) else None
     if note is None:
         return
     if user not in (note.author, mailbox.name):
         raise NotAllowed(tr("you can only delete your own notes"))
-    await mailbox.row.write([_NOTES[thread, id_].delete()])
+    await mailbox.row.write([NOTES[thread, id_].delete()])
 
 
 async def delete_orphaned_notes(mailbox: Mailbox[Edit]) -> None:
     """Delete the notes on conversations that have no messages."""
     checked = ""
-    async for each in mailbox.row.scan(_NOTES, max_value=0):
+    async for each in mailbox.row.scan(NOTES, max_value=0):
         thread = each.key[0]
         if thread != checked and not await mailbox.row.has_any(THREADS.under(thread)):
-            await mailbox.row.even_if_closed.delete_all(_NOTES.under(thread))
+            await mailbox.row.even_if_closed.delete_all(NOTES.under(thread))
         checked = thread
 
 
 async def all_notes(mailbox: Mailbox[Read]) -> AsyncIterator[tuple[str, InternalNote]]:
     """Yield each note with the Message-ID of a message in its conversation, for the export."""
-    async for each in mailbox.row.scan(_NOTES):
+    async for each in mailbox.row.scan(NOTES):
         for place in await mailbox.row.page(THREADS.under(each.key[0]), 1):
             folder_id, uid = place.key
             for message in await mailbox.get_many(folder_id, [uid]):
