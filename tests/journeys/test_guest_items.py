@@ -20,6 +20,48 @@ class GuestJourney(DocumentJourney):
         self.addCleanup(self.cloud.kill_all)
         self.cloud.start()
 
+    def test_a_guest_in_a_group_gets_its_tasks_but_not_its_contacts(self):
+        url, run = self.cloud.url, self.cloud.penncloud
+        uma, gina = self.new_user("uma.office", url), self.new_visitor("gina")
+        run("group", "create", "board")
+        run("group", "add", "board", "uma.office", ADDRESS)
+        run("group", "set", "board", "--folder", "--channel", "--calendar", "--address-book")
+
+        office = uma.page
+        office.goto(url + "contacts")
+        office.get_by_role("link", name="board").click()
+        office.get_by_role("link", name="New contact").first.click()
+        office.get_by_label("First name").fill("Dora")
+        office.get_by_role("button", name="Save").click()
+        expect(office.locator(".contact .card")).to_contain_text("board")
+        self.check_page(uma)
+        office.goto(url + "account/groups/board")
+        expect(office.locator("#member-list")).to_contain_text(ADDRESS)
+        self.check_page(uma)
+
+        page = gina.page
+        page.goto(self.cloud.queued_link(ADDRESS))
+        page.get_by_label("Your name").fill("Gina Lee")
+        page.get_by_role("button", name="Continue").click()
+        expect(page.get_by_role("link", name="#board")).to_be_visible()
+        self.check_page(gina)
+        page.get_by_role("link", name="Tasks in").click()
+        page.get_by_label("New task", exact=True).fill("Sign the report")
+        page.get_by_role("button", name="Add", exact=True).click()
+        page.get_by_role("link", name="Sign the report").click()
+        page.get_by_label("Assigned to").select_option(label="Gina Lee (guest)")
+        self.check_page(gina)
+        page.goto(url + "account/groups/board")
+        expect(page.locator("#member-list")).to_contain_text("uma.office")
+        self.check_page(gina)
+        self.assertEqual(page.request.get(url + "contacts").status, 403)
+
+        page.goto(url + "chat/c/board")
+        expect(page.get_by_role("heading", level=1)).to_contain_text("Has guests")
+        self.check_page(gina)
+        run("group", "remove", "board", ADDRESS)
+        expect(page.get_by_text("You are no longer in this channel")).to_be_visible()
+
     def test_a_guest_works_with_what_is_shared_until_that_ends(self):
         url = self.cloud.url
         ann, gina = self.new_user("ann.host", url), self.new_visitor("gina")

@@ -78,7 +78,7 @@ class AddingTests(GroupCase):
             self.assertIn("Only an administrator", self.ann.ask(f"PUT {path}/{who}").body)
         self.admin.do(f"PUT {MEMBER}/{GUEST}")
         question = self.ann.get(f"/account/groups/{TEAM}/remove?member={self.name}")
-        self.assertIn(f"{GUEST} leaves the group", question)
+        self.assertIn(f"{GUEST} loses access to #{TEAM}", question)
         self.ann.do(f"DELETE {path}/{GUEST}")
         self.assertEqual(self.members(), ["ann", "bob"])
 
@@ -182,6 +182,10 @@ class MailTests(MemberCase):
             self.assertEqual([self.gets_mail_to(x) for x in (TEAM, LIST)], [expected] * 2)
             self.admin.do(f"PATCH /api/v1/groups/{LIST}", {"description": self.world.mark()})
 
+    def test_no_mail_while_guests_are_off(self):
+        self.admin.do("POST /admin/guests/mode", guests="off")
+        self.assertFalse(self.gets_mail_to(TEAM))
+
     def test_guest_may_write_to_a_closed_group(self):
         self.admin.do(f"PATCH /api/v1/groups/{TEAM}", {"members_only": True})
         found = self.wait(self.cloud.mail.addresses.route(parse_address(f"{TEAM}@penncloud")))
@@ -250,6 +254,17 @@ class NotesTests(GroupCase):
         self.assertIn("data-document", self.guest.get(f"/file/edit?id={self.notes}"))
         self.ann.do(self.action, withdraw="yes")
         self.assertNotIn("data-document", self.guest.get(f"/file/edit?id={self.notes}"))
+
+    def test_older_copy_of_the_event_does_not_bring_withdrawn_notes_back(self):
+        self.ann.do(self.action)
+        view = self.wait(self.cloud.calendars.as_owner("ann"))
+        item = self.wait(view.get(self.event))
+        self.ann.do(self.action, withdraw="yes")
+        view = self.wait(self.cloud.calendars.as_owner("ann"))
+        self.wait(view.write([view.as_put(item.name, item.content, item.notes, b"")]))
+        self.assertNotIn("data-document", self.guest.get(f"/file/edit?id={self.notes}"))
+        self.ann.do(self.action)
+        self.assertIn("data-document", self.guest.get(f"/file/edit?id={self.notes}"))
 
     def test_the_rule_for_adding_guests_applies(self):
         self.admin.do("POST /admin/guests/mode", guests="administrators")

@@ -1,4 +1,4 @@
-"""Keeps the public links of calendars revoked after a restore."""
+"""Keeps the public links of calendars, and the meeting notes of guests, revoked after a restore."""
 
 from __future__ import annotations
 
@@ -44,6 +44,7 @@ async def _name_calendar(comparison: Comparison, owner: str, calendar_id: str) -
 ACCESS_RULES: Final = (
     AccessRule(CALENDAR_ROWS, "collection/NAME", _calendar, name_item=_name_calendar),
     _LINKS.index_rule,
+    AccessRule(CALENDAR_ROWS, "notes-withdrawn/KEY", keep_present, sees_new=True),
     AccessRule(CALENDAR_ROWS, "trashed-collection/ID", partial(_calendar, is_trashed=True)),
     AccessRule(PERSONAL_ROWS, "sent/TIME/DIGEST", keep_present, sees_new=True),  # no reminder twice
 )

@@ -29,7 +29,7 @@ from penncloud.services.calendars.notes_index import (
     names_with_key,
     owner_of,
 )
-from penncloud.services.calendars.scheduling.notes_rights import NotesRights, guests_with_notes
+from penncloud.services.calendars.scheduling.notes_rights import NotesRights
 from penncloud.services.calendars.scheduling.texts import title_of
 from penncloud.services.calendars.view import (
     AUTHOR,
@@ -188,7 +188,7 @@ class EventAudiences(AudienceSource):
                 if INVITED not in item.notes:
                     people.calendars.add((calendar.name, calendar.id, item.notes.get(AUTHOR, "")))
                     users, groups = await self._rights.invited(item, people.owner)
-                    people.attendees |= users | guests_with_notes(item)
+                    people.attendees |= users | await self._rights.guests(item, people.owner)
                     people.groups |= groups
         for group in await self._common.groups.find_all(sorted(people.groups)):
             people.attendees.update(group.guests)

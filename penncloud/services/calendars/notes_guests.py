@@ -17,11 +17,7 @@ from penncloud.services.base.rights import Edit, NotAllowed
 from penncloud.services.calendars.event_notes import EventNotes, can_add_notes
 from penncloud.services.calendars.ical.fields import BadEvent
 from penncloud.services.calendars.notes_index import AUDIENCE_KEY, audience_name
-from penncloud.services.calendars.scheduling.notes_rights import (
-    NotesRights,
-    guests_with_notes,
-    with_guests,
-)
+from penncloud.services.calendars.scheduling.notes_rights import NotesRights
 from penncloud.services.calendars.view import BusyTimes, CalendarView, Item, ObjectChanged
 from penncloud.services.common import Common
 from penncloud.services.cooperation import Document, SharedDocuments
@@ -46,9 +42,9 @@ class NotesGuests:
     _notes: EventNotes
     _rights: NotesRights
 
-    def count(self, item: Item) -> OutsideAttendees:
+    async def count(self, view: CalendarView[BusyTimes], item: Item) -> OutsideAttendees:
         addresses = self._rights.outside_attendees(item.content)
-        return OutsideAttendees(len(addresses), len(guests_with_notes(item)))
+        return OutsideAttendees(len(addresses), len(await self._rights.guests(item, view.owner)))
 
     async def give(self, view: CalendarView[BusyTimes], name: str) -> list[str]:
         """Let the present outside attendees edit an event's notes, and mail the link to the new ones.
@@ -66,17 +62,19 @@ class NotesGuests:
             )
         guests = self._common.guests
         names = await invite_addresses(guests, view.user, addresses, BadEvent)
-        await _store(view.require(Edit), item, dict(zip(addresses, names, strict=True)))
-        for each in sorted({*names} - guests_with_notes(item)):
+        new = {*names} - await self._rights.guests(item, view.owner)
+        await self._give(view.require(Edit), item, dict(zip(addresses, names, strict=True)))
+        for each in sorted(new):
             await guests.tell(view.user, each, document.name, document.path)
         return addresses
 
     async def withdraw(self, view: CalendarView[BusyTimes], name: str) -> None:
         """End the access of all outside attendees to an event's notes."""
         item, _ = await self._open(view, name)
-        await _store(view.require(Edit), item, {})
+        await self._rights.withdraw(item, view.owner)
         documents = self._common.offered(SharedDocuments)
         await documents.audience_changed(audience_name(item.notes[AUDIENCE_KEY]))
+        await self._give(view.require(Edit), item, {})
 
     async def _open(self, view: CalendarView[BusyTimes], name: str) -> tuple[Item, Document]:
         item = await view.get(name)
@@ -88,11 +86,11 @@ class NotesGuests:
             raise BadEvent(tr("this event has no notes"))
         return item, document
 
-
-@retry_on_conflict
-async def _store(view: CalendarView[Edit], item: Item, guests: Mapping[str, str]) -> None:
-    stored = next(iter(await view.stored().objects([item.name])), None)
-    if stored is None or stored.etag != item.etag:
-        raise ObjectChanged(tr("the event has been changed in the meantime"))
-    notes = with_guests(stored.notes, guests)
-    await view.write([view.as_put(item.name, item.content, notes, stored.data)], ignores_quota=True)
+    @retry_on_conflict
+    async def _give(self, view: CalendarView[Edit], item: Item, guests: Mapping[str, str]) -> None:
+        stored = next(iter(await view.stored().objects([item.name])), None)
+        if stored is None or stored.etag != item.etag:
+            raise ObjectChanged(tr("the event has been changed in the meantime"))
+        notes = {**stored.notes, **await self._rights.giving(item, view.owner, guests)}
+        put = view.as_put(item.name, item.content, notes, stored.data)
+        await view.write([put], ignores_quota=True)

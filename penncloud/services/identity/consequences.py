@@ -53,9 +53,7 @@ async def _of_group(table: Table, group: Group, action: Action) -> AsyncIterator
     name, leavers = group.name, action.leavers_of(group.name, group.members)
     if action.verb != "disable":
         for user in leavers:
-            guest = await find_guest(table, user)
-            who = guest.address if guest else account_name(user)
-            text = tr("{user} leaves the group {group}.", user=who, group=name)
+            text = tr("{user} leaves the group {group}.", user=account_name(user), group=name)
             if (
                 group.has_folder
                 or group.has_mailbox
@@ -64,7 +62,7 @@ async def _of_group(table: Table, group: Group, action: Action) -> AsyncIterator
             ):
                 text = tr(
                     "{user} leaves the group {group}, and loses access to what it stores.",
-                    user=who,
+                    user=account_name(user),
                     group=name,
                 )
             yield Consequence("loss", "membership", f"{name}/{account_name(user)}", text)

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 
 from msgspec.structs import replace
 
-from penncloud.platform.i18n import Listed, Size, account_name, tr
+from penncloud.platform.i18n import Listed, Size, account_name, tr, translate
 from penncloud.services.base.consequences import Action, Consequence, Preview
 from penncloud.services.common import Common
 from penncloud.services.identity.groups import find_group, find_owner
@@ -45,6 +45,8 @@ class Previews:
                 return await common.renaming.preview(action.name, action.new_name)
         for feature in common.features:
             found += await feature.consequences(action)
+        for name, address in (await common.guests.addresses(action.members)).items():
+            found = [_with_address(each, name, address) for each in found]
         return Preview.of(found)
 
     async def _of_data(self, action: Action) -> AsyncIterator[Consequence]:
@@ -115,3 +117,8 @@ class Previews:
                 "Members cannot open the address books that a group gets: these are only in its export."
             )
             yield Consequence("change", "data", account_name(new_owner), text)
+
+
+def _with_address(consequence: Consequence, guest: str, address: str) -> Consequence:
+    """Show a guest by the address, because the name means nothing to a reader."""
+    return replace(consequence, text=translate(consequence.text).replace(guest, address))

@@ -169,7 +169,7 @@ class EventPages(Pages):
             meeting=meeting,
             attachments=attachments_of(event),
             offers_notes=may_add_notes and not has_notes,
-            outside_attendees=feature.notes_guests.count(item) if has_notes else None,
+            outside_attendees=await feature.notes_guests.count(view, item) if has_notes else None,
             link=lasting_path(item.uid, opened.key),
             elsewhere=occurrence and _elsewhere(occurrence.start, zone),
             repetition=repetition_text(item.content.series, occurrence, zone),

@@ -22,6 +22,7 @@ class GuestShareTests(SlackCase):
         do(cloud.settings.change("admin", guests="administrators"))
         do(cloud.files.home("anna").create_folder(ROOT, "Plans"))
         self.command("channel create deal --private")
+        self.command("group create board")
         for adding, listing, removing in (
             ("share add anna /Plans", "share list anna", "share remove anna /Plans"),
             (
@@ -30,6 +31,7 @@ class GuestShareTests(SlackCase):
                 "calendar unshare anna default",
             ),
             ("channel add deal", "channel show deal", "channel remove deal"),
+            ("group add board", "group show board", "group remove board"),
         ):
             self.command(f"{adding} {ADDRESS} --url https://cloud.example")
             self.assertIn("https://cloud.example/guest/login?", mails.pop()[2])

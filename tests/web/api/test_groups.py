@@ -37,6 +37,7 @@ class SettingsTests(GroupCase):
                 "mailbox": True,
                 "channel": False,
                 "calendar": False,
+                "address_book": False,
                 "members_only": True,
                 "mailing_list": False,
                 "quota_bytes": None,

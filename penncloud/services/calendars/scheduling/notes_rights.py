@@ -15,8 +15,8 @@ from attrs import frozen
 
 from penncloud.platform.stored import Stored
 from penncloud.services.base.concurrency import gather_limited
-from penncloud.services.base.records import Identity, Row, json_of, name_of
-from penncloud.services.calendars.cells import PERSONAL_ROWS
+from penncloud.services.base.records import TEXT, Identity, Row, json_of, name_of
+from penncloud.services.calendars.cells import CALENDAR_ROWS, PERSONAL_ROWS
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.notes_index import (
     AUDIENCE_KEY,
@@ -38,6 +38,7 @@ _LISTED: Final = "listed"
 _GUESTS: Final = (
     "guests"  # the outside attendees who were given the notes: names by `_digest` of addresses
 )
+_ROUND: Final = "guests-round"  # the value of `WITHDRAWALS` when they were given the notes
 _CLOCK_SKEW_S: Final = 5.0
 _KEPT_S: Final = 3600.0
 _MAX_KEPT: Final = 50
@@ -53,6 +54,15 @@ _DELETED: Final = PERSONAL_ROWS.column(
     "deleted-with-notes",
     json_of(list[_DeletedEvent]),
     "the audiences of the events that the user has deleted last",
+)
+
+
+# It is outside the events, so that it covers all parts of a split series, and outlasts a restore.
+WITHDRAWALS: Final = CALENDAR_ROWS.columns(
+    "notes-withdrawn/KEY",
+    json_of(int),
+    "how often the notes with this audience key were taken from the outside attendees",
+    key=TEXT,
 )
 
 
@@ -155,6 +165,26 @@ class NotesRights:
         listed = {each for event in content.components for each in attendees(event)}
         return sorted(x for x in listed if "@" in x and not self._addresses.post.is_local(x))
 
+    async def guests(self, item: Item, owner: str) -> set[str]:
+        """Return the names of the guests who were given an event's notes, and are still its attendees."""
+        guests = set(_attending_guests(item.content, item.notes).values())
+        is_valid = guests and item.notes.get(_ROUND) == await self._round(item, owner)
+        return guests if is_valid else set()
+
+    async def giving(self, item: Item, owner: str, guests: Mapping[str, str]) -> dict[str, str]:
+        """Return the entries of `Item.notes` that give the notes to exactly these guests, by addresses."""
+        by_digest = {_digest(address): name for address, name in guests.items()}
+        return {_GUESTS: _encoded(by_digest), _ROUND: await self._round(item, owner)}
+
+    async def withdraw(self, item: Item, owner: str) -> None:
+        """Make all earlier results of `giving` invalid for the events with the same notes."""
+        row = CALENDAR_ROWS.open(self._common.table, owner)
+        await row.update(WITHDRAWALS[item.notes[AUDIENCE_KEY]], lambda old: (old or 0) + 1)
+
+    async def _round(self, item: Item, owner: str) -> str:
+        row = CALENDAR_ROWS.open(self._common.table, owner)
+        return str(await row.get(WITHDRAWALS[item.notes[AUDIENCE_KEY]], 0))
+
     async def _holders(self, routes: Mapping[str, Route]) -> dict[str, _Holder]:
         users = {key: () if route.groups else route.users for key, route in routes.items()}
         names = sorted({name for each in users.values() for name in each})
@@ -184,18 +214,6 @@ class NotesRights:
 
     def _row(self, change: Change) -> Row:
         return PERSONAL_ROWS.open(self._common.table, change.view.user)
-
-
-def with_guests(notes: Mapping[str, str], guests: Mapping[str, str]) -> dict[str, str]:
-    """Return an event's metadata in which exactly these guests, by their addresses, can open its notes."""
-    others = {key: each for key, each in notes.items() if key != _GUESTS}
-    by_digest = {_digest(address): name for address, name in guests.items()}
-    return others | {_GUESTS: _encoded(by_digest)} if guests else others
-
-
-def guests_with_notes(item: Item) -> set[str]:
-    """Return the names of the guests who were given an event's notes, and are still its attendees."""
-    return set(_attending_guests(item.content, item.notes).values())
 
 
 def _attending_guests(content: CalendarObject, notes: Mapping[str, str]) -> dict[str, str]:

@@ -34,11 +34,12 @@ async def with_guest_addresses(table: Table, group: Group, now: float | None) ->
     """
     if not group.guests:
         return group
-    reads = (
-        find_guest(table, each) if now is None else find_admitted_guest(table, each, now)
-        for each in group.guests
-    )
-    addresses = [each.address for each in await gather_limited(_AT_ONCE, reads) if each]
+    found = await gather_limited(_AT_ONCE, (find_guest(table, each) for each in group.guests))
+    guests = [each for each in found if each and (now is None or not each.has_ended(now))]
+    # Whether guests are turned off is the same for all of them.
+    if guests and now is not None and not await find_admitted_guest(table, guests[0].name, now):
+        return group
+    addresses = [each.address for each in guests]
     return replace(group, outside=tuple(dict.fromkeys((*group.outside, *addresses))))
 
 
