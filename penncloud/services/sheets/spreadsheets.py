@@ -149,17 +149,6 @@ class Spreadsheets:
         request = Request("convert", kind, _raw(operations), _valid_name(sheet_name))
         return (await self._ask(client, request, content)).data
 
-    def can_convert(self) -> bool:
-        return not self._renderer.lack_for_conversion("calc")
-
-    async def convert_ods(self, client: str, content: bytes) -> bytes:
-        """Convert an ods file to xlsx."""
-        check_size(len(content))
-        try:
-            return await self._renderer.convert_for_editor(client, "calc", stream_of(content))
-        except CannotRender as error:
-            raise CannotOpen(*error.args) from error
-
     async def _ask(self, client: str, request: Request, content: bytes) -> Result:
         if bytes(request.operations) == b"[]":
             check_size(len(content))

@@ -38,9 +38,8 @@ class NewSheets(FilePages):
         return json_response(request, {"edit": address.url} | warning.as_json)
 
     async def convert(self, request: WebRequest) -> bytes:
-        """Convert an ods or CSV file to an xlsx file in the same folder, and redirect to the new file."""
+        """Convert a CSV file to an xlsx file in the same folder, and redirect to the new file."""
         arguments, home = read_arguments(request), self._home(request)
-        spreadsheets = Spreadsheets(self._context.renderer)
         source = await home.find(arguments.folder, clean_name(arguments.name))
         if source is None or source.is_folder:
             raise NoSuchEntry(tr("“{name}” does not exist", name=arguments.name))
@@ -48,21 +47,14 @@ class NewSheets(FilePages):
             raise Denied("download")
         if source.is_read_only:
             raise ReadOnly
-        is_csv = kind_of(source.name) == "csv"
-        is_ods = source.name.lower().endswith(".ods") and spreadsheets.can_convert()
-        if not is_csv and not is_ods:
+        if kind_of(source.name) != "csv":
             raise WebError(409, tr("This server cannot convert this file."))
 
         async def converted() -> bytes:
             check_size(source.size)
-            if is_csv:
-                sheets = self._context.cloud.feature(FilesFeature).sheets
-                [address] = await addresses_of(home.places, [source])
-                return await sheets.as_xlsx(
-                    await sheets.open_file(User(request.login.name), address)
-                )
-            content = b"".join([piece async for piece in home.read(source)])
-            return await spreadsheets.convert_ods(request.login.name, content)
+            sheets = self._context.cloud.feature(FilesFeature).sheets
+            [address] = await addresses_of(home.places, [source])
+            return await sheets.as_xlsx(await sheets.open_file(User(request.login.name), address))
 
         name, content = f"{source.name.rpartition('.')[0]}.xlsx", await _made(converted())
         await request.rights.confirm()

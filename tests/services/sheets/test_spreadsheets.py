@@ -1,7 +1,6 @@
 """The service, with its confined processes."""
 
 import json
-from unittest import SkipTest
 
 from twisted.internet import reactor
 from twisted.trial.unittest import TestCase
@@ -18,12 +17,8 @@ from tests.services.sheets.workbooks import (
     values,
     workbook,
 )
-from tests.tiers import second_tier
 
 PHASE = "servers"
-
-_ODF = "urn:oasis:names:tc:opendocument:xmlns"
-_ODS = "application/vnd.oasis.opendocument.spreadsheet"
 
 
 class ProcessTests(TestCase):
@@ -44,21 +39,6 @@ class ProcessTests(TestCase):
     async def test_a_code_page_is_found(self):
         result = await self.sheets.values("ann", "csv", "Иванов;Москва;Фамилия".encode("cp1251"))
         self.assertEqual(json.loads(result.data), [["Иванов", "Москва", "Фамилия"]])
-
-    @second_tier
-    async def test_ods(self):
-        if not self.sheets.can_convert():
-            raise SkipTest("LibreOffice is missing, or cannot be confined")
-        parts = {
-            "mimetype": _ODS,
-            "META-INF/manifest.xml": f'<manifest:manifest xmlns:manifest="{_ODF}:manifest:1.0">'
-            f'<manifest:file-entry manifest:full-path="/" manifest:media-type="{_ODS}"/></manifest:manifest>',
-            "content.xml": f'<o:document-content xmlns:o="{_ODF}:office:1.0" xmlns:t="{_ODF}:table:1.0">'
-            '<o:body><o:spreadsheet><t:table t:name="A"><t:table-row>'
-            '<t:table-cell o:value-type="float" o:value="7"/>'
-            "</t:table-row></t:table></o:spreadsheet></o:body></o:document-content>",
-        }
-        self.assertEqual(values(await self.sheets.convert_ods("ann", pack(parts))), [[7]])
 
 
 class ProblemTests(TestCase):

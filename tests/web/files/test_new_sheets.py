@@ -50,7 +50,7 @@ class SheetPageTests(SharingCase):
         await self.client.put("a.xlsx", b"other")
         page = await self.browser.get("/files/a.ods?preview=1", **HTML)
         self.assertIn("/file/edit-copy", page.text)
-        self.assertEqual((await self.post("/file/sheet/convert", "a.ods")).status, 303)
+        self.assertEqual((await self.post("/file/edit-copy", "a.ods")).status, 303)
         copy = await self.browser.get("/files/a%20(2).xlsx")
         self.assertIn("Week 52", workbooks.values(copy.body)[0])
         self.assertEqual((await self.post("/file/sheet/convert", "a.xlsx")).status, 409)
