@@ -90,3 +90,49 @@ class PopoverJourney(CalendarCase):
         keys.press("Delete")
         expect(page.get_by_role("button", name="Lunch")).to_be_hidden()
         visitor.check()
+
+    def test_an_invitation_is_sent_from_the_short_form_and_accepted_by_keyboard(self):
+        host, guest = self.new_user("hedda.short"), self.new_user("gustav.short")
+        page, keys = host.page, host.page.keyboard
+        self.open_week(host)
+        for title in ("Tea", "Lunch"):
+            expect(page.locator("#grid .ec-body")).to_be_visible()
+            keys.type(f"q{title}")
+            keys.press("Tab")
+            keys.type("gustav.short,")
+            expect(page.locator("#panel .chip")).to_have_count(1)
+            page.get_by_label("Location").fill("Attic")
+            if title == "Lunch":
+                page.get_by_role("button", name="More options").click()
+                expect(page.get_by_label("Description")).to_be_visible()
+                expect(page.get_by_label("Location")).to_have_value("Attic")
+            else:
+                day_width = page.locator("#grid .ec-col-head").first.bounding_box()["width"]
+                self.assertLess(page.locator("#panel").bounding_box()["width"], 2.5 * day_width)
+                host.check_accessibility()
+            page.get_by_role("button", name="Save").click()
+            self.wait_until_stored(guest, f"SUMMARY:{title}")
+        self.assertEqual(self.exported(guest).count("LOCATION:Attic"), 2)
+
+        guest.page.goto(self.origin(guest) + "/")
+        self.check_page(guest)
+        lunch = guest.page.locator("#notifications li", has_text="Lunch")
+        lunch.get_by_role("button", name="Maybe").click()
+        expect(guest.page.get_by_text("Response sent")).to_be_visible()
+        expect(lunch).to_have_count(0)
+        self.wait_until_stored(guest, "PARTSTAT=TENTATIVE")
+
+        self.open_week(guest)
+        guest.page.get_by_role("button", name="Tea").press("Enter")
+        expect(guest.page.get_by_role("button", name="Yes")).to_be_focused()
+        guest.page.keyboard.press("Enter")
+        self.wait_until_stored(guest, "PARTSTAT=ACCEPTED")
+
+    def test_the_week_of_a_phone_shows_the_whole_title_of_a_task(self):
+        visitor = self.new_user("tamsin.narrow")
+        title = "Return the library books today"
+        self.add(in_session_of(visitor), title, "DUE;VALUE=DATE:20370304", kind="VTODO")
+        visitor.page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
+        self.open_week(visitor)
+        shown = visitor.page.locator("#grid .title", has_text=title)
+        self.assertEqual(shown.evaluate("each => each.scrollHeight - each.clientHeight"), 0)

@@ -3,7 +3,7 @@
 import html
 import re
 
-from tests.web.calendars.test_booking import BookingCase
+from tests.web.calendars.booking_case import BookingCase
 
 FORM = "/calendar/booking-page"
 WEDNESDAYS = ["", "", "09:00-11:00", "", "", "", ""]
@@ -64,11 +64,13 @@ class HoursFormTests(BookingCase):
             fields.setdefault(name, []).append(value)
         return fields
 
-    async def submit(self, changes, path=FORM):
+    async def fields(self, path):
         page = await self.browser.get(path)
         base = html.unescape(re.search(r'name="base" value="([^"]*)"', page.text)[1])
-        fields = {"title": "Lab", "time_zone": "UTC", "base": base} | await self.rows(page)
-        return await self.browser.post(path, fields | changes)
+        return {"title": "Lab", "time_zone": "UTC", "base": base} | await self.rows(page)
+
+    async def submit(self, changes, path=FORM):
+        return await self.browser.post(path, await self.fields(path) | changes)
 
     async def stored(self):
         [page] = await self.feature.pages.of("ada")
@@ -98,6 +100,17 @@ class HoursFormTests(BookingCase):
         self.assertEqual(await self.stored(), (hours, dates))
         await self.submit({f"{name}-dates": [""] for name in ("date", "start", "end")}, path)
         self.assertEqual(await self.stored(), (hours, []))
+
+    async def test_an_old_form_keeps_the_hours_that_somebody_else_has_changed(self):
+        await self.new_page(
+            hours=["18:00-24:00", *[""] * 6], dates=["2023-12-04", "2023-12-05 16-18, 19-24"]
+        )
+        path = f"{FORM}?key={self.page['key']}"
+        opened = await self.fields(path)
+        changes = {"hours": WEDNESDAYS, "dates": ["2023-12-06"]}
+        await self.api.call("PATCH", f"/booking-pages/{self.page['key']}", changes)
+        self.assertEqual((await self.browser.post(path, opened)).status, 303)
+        self.assertEqual(await self.stored(), (WEDNESDAYS, ["2023-12-06"]))
 
     async def test_an_incomplete_row_is_refused_and_shown_again(self):
         for changes, cause in (
