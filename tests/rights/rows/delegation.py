@@ -29,9 +29,9 @@ DELEGATES = [
     does("GET /mail/delegates", USERS),
     does("GET /api/v1/mail/(delegates|delegate-actions|withheld)", USERS),
     does("GET (/mail/delegates|/api/v1/mail)/withheld/a", USERS, status=404),
-    changes(_GRANT, HOLD),
+    does(_GRANT, USERS),
     changes("POST /mail/delegates/remove user=newcomer", HOLD, given=_GRANT),
-    changes(f"PUT /api/v1/mail/delegates/newcomer {_UNTIL}", HOLD, scope="forwarding"),
+    does(f"PUT /api/v1/mail/delegates/newcomer {_UNTIL}", USERS, scope="forwarding"),
     changes("DELETE /api/v1/mail/delegates/newcomer", HOLD, given=_GRANT, scope="forwarding"),
     is_notified("mail_teamwork", NOBODY, shows="mail_teamwork"),
 ]

@@ -10,7 +10,7 @@ def build(world):
 
 COPIES = [
     changes(f"POST /file/templates {FILE}&target=$folder&new_name=new", EDIT),
-    changes(f"POST /file/templates {FILE}&new_name=new", READ),
+    does(f"POST /file/templates {FILE}&new_name=new", READ),
     # The file needs no conversion, which only those who can read it learn.
     does(f"POST /file/edit-copy {FILE}", READ, status=409),
 ]
