@@ -51,7 +51,7 @@ def may_be_private(entry: Entry, now: float) -> bool:
 
     It reads all mail whose links can still be valid, and of older mail what its header points to.
     """
-    if entry.filed > now - _VALID_LINKS_S or not entry.fields:
+    if entry.delivered > now - _VALID_LINKS_S or not entry.fields:
         return True
     return login_links.has_mark(entry.fields) or login_links.may_lack_mark(
         entry.sender, entry.subject
