@@ -32,6 +32,7 @@ from penncloud.services.ldap.feature import LdapFeature
 from penncloud.services.leaving.feature import LeavingFeature
 from penncloud.services.mail.feature import MailFeature
 from penncloud.services.mail.list_feature import ListsFeature
+from penncloud.services.mail.merge.feature import MailMergeFeature
 from penncloud.services.mail.other_accounts.feature import OtherAccountsFeature
 from penncloud.services.mail.other_accounts.registrations_feature import MailProvidersFeature
 from penncloud.services.migrations.feature import MigrationsFeature
@@ -47,6 +48,7 @@ FEATURES: Final = (
     FilesFeature,
     MailFeature,
     ListsFeature,
+    MailMergeFeature,
     OtherAccountsFeature,
     MailProvidersFeature,
     ChatFeature,

@@ -47,9 +47,9 @@ _MAX_CONVERSION_CPU_S: Final = 60
 _SHEET_COLLECTION_AFTER: Final = 100_000
 # prctl(2): set the signal that this process receives when its parent ends.
 _PR_SET_PDEATHSIG: Final = 1
-# The kinds that LibreOffice writes.
-CONVERSIONS: Final = ("pdf", "xlsx")
-_LONG_KINDS: Final = (*CONVERSIONS, "sheet")
+# The kinds that LibreOffice writes, with their extensions.
+CONVERSIONS: Final = {"pdf": "pdf", "calc": "xlsx", "writer": "docx"}
+_LONG_KINDS: Final = (*CONVERSIONS, "sheet", "cells")
 # chardetng_py needs a library of the system, which a confined process cannot open.
 _MODULES: Final = {
     "text": (".texts", "chardetng_py"),
@@ -57,7 +57,10 @@ _MODULES: Final = {
     "sizes": (".image_sizes",),
     "office": (".office_html", "encodings.cp437", "encodings.utf_16_le"),
     "sheet": ("..sheets.child", "chardetng_py", "encodings.cp437"),
+    "template": (".office_templates", "encodings.cp437", "encodings.utf_16_le"),
     "docx": ("..word.child", "encodings.cp437", "encodings.utf_16_le"),
+    "cells": ("..sheets.displayed_child", "encodings.cp437"),
+    "letters": ("..word.letter_child", "encodings.cp437", "encodings.utf_16_le"),
     **dict.fromkeys(
         CONVERSIONS, (".libreoffice", ".office_packages", "encodings.cp437", "encodings.utf_16_le")
     ),
@@ -134,7 +137,11 @@ def render_input(kind: str, path: str) -> NoReturn:
         answer = import_module(_MODULES[kind][0], __package__).answer
         render = partial(answer, limit_time=_move_time_limit)
         confine(module_directories())
-    elif kind == "docx":
+    elif kind == "cells":
+        gc.set_threshold(_SHEET_COLLECTION_AFTER)
+        render = import_module(_MODULES[kind][0], __package__).answer
+        confine(module_directories())
+    elif kind in ("template", "docx", "letters"):
         gc.disable()  # The elements of a document stay until the process ends.
         _limit_time(_MAX_LONG_CPU_S)
         render = import_module(_MODULES[kind][0], __package__).answer
@@ -196,7 +203,7 @@ def _confine_for_conversion(installation: Path, kind: str) -> Callable[[bytes], 
             if not office_packages.Package(content).is_open_document and region:
                 content = office_dates.with_clear_dates(content, region)
         try:
-            return program.convert(content, kind)
+            return program.convert(content, CONVERSIONS[kind])
         except libreoffice.Failed as error:
             os.write(2, str(error).encode())
             os._exit(1)

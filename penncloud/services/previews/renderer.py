@@ -69,7 +69,10 @@ Kind = Literal[
     "sizes",
     "office",
     "sheet",
+    "cells",
     "docx",
+    "template",
+    "letters",
 ]
 
 
@@ -143,8 +146,8 @@ class Renderer:
 
         Raises CannotRender, RenderingFailed, QueueFull, and the errors of `content`.
         """
-        locale = reader_locale.get() if kind in ("text", "office") else NEUTRAL
-        timeout_s = _SHEET_TIMEOUT_S if kind == "sheet" else _TIMEOUT_S
+        locale = reader_locale.get() if kind in ("text", "office", "cells") else NEUTRAL
+        timeout_s = _SHEET_TIMEOUT_S if kind in ("sheet", "cells") else _TIMEOUT_S
         return await self._queue.run(
             client, client, lambda: self._render(kind, path, content, timeout_s, locale)
         )
@@ -191,15 +194,17 @@ class Renderer:
             return pdf
         return await self._conversions.run(client, client, convert_once)
 
-    async def convert_to_xlsx(self, client: str, content: AsyncGenerator[bytes]) -> bytes:
-        """Convert a workbook that LibreOffice can read to xlsx. Raises the errors of `render`."""
-        installation = self._find_libreoffice("calc")
+    async def convert_for_editor(
+        self, client: str, component: str, content: AsyncGenerator[bytes]
+    ) -> bytes:
+        """Convert a file of "calc" to xlsx, or one of "writer" to docx. Raises the errors of `render`."""
+        installation = self._find_libreoffice(component)
         if installation is None:
             raise RenderingFailed("LibreOffice is not installed")
         return await self._conversions.run(
             client,
             client,
-            lambda: self._render("xlsx", str(installation), content, _CONVERSION_TIMEOUT_S),
+            lambda: self._render(component, str(installation), content, _CONVERSION_TIMEOUT_S),
         )
 
     async def _render(
@@ -214,7 +219,7 @@ class Renderer:
             child = _forker_of(self._reactor).fork(kind, locale)
         except OSError as error:
             raise RenderingFailed(f"cannot start a process: {error}") from error
-        if kind in ("sheet", "docx"):
+        if kind in ("template", "sheet", "cells", "docx", "letters"):
             child.max_output_bytes = _MAX_EDITED_FILE_BYTES
         child.kill_after(timeout_s)
         try:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import base64
 import hashlib
 from collections.abc import Callable, Mapping, Sequence
+from datetime import tzinfo
 from typing import Annotated, Final
 
 from attrs import frozen
@@ -76,19 +77,21 @@ class TableUpload:
             name: values for name, values in form.fields.items() if name not in _SOURCE_FIELDS
         }
         link = form.text("link", "").strip() or form.text("responses", "")
+        user = request.login.name
         if link and not data:
-            data, codec, _ = await _linked(context, request, link, max_bytes)
+            data, codec, _ = await read_linked(context, user, time_zone(request), link, max_bytes)
             if codec and not codec.startswith("utf-"):
                 fields["encoding"] = [codec]
-        user = request.login.name
         file = await without_workbook(context.environment, context.renderer, user, data)
         return cls(
             await TextUpload.read(context, Form(fields), file.data, find_readings), file.remark
         )
 
 
-async def _linked(context: WebContext, request: WebRequest, link: str, max_bytes: int) -> TableFile:
-    user, zone = request.login.name, time_zone(request)
+async def read_linked(
+    context: WebContext, user: str, zone: tzinfo, link: str, max_bytes: int
+) -> TableFile:
+    """Return the file or the form's responses behind a link. Raises NotATable."""
     # `urlsplit` refuses some of the others.
     if "[" not in link and "]" not in link and link.isascii():
         for source in context.cloud.all_offered(TableSource):

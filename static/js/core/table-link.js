@@ -3,8 +3,9 @@
 import { tr } from "./i18n.js";
 import { showNotice } from "./notice.js";
 
-document.querySelector("[data-choose-table]")?.addEventListener("click", async () => {
-  const field = /** @type {HTMLInputElement} */ (document.querySelector('.table-link [name="link"]'));
+/** @param {Element} button */
+async function choose(button) {
+  const field = /** @type {HTMLInputElement} */ (button.closest(".table-link")?.querySelector("input"));
   try {
     const { pickFile } = await import("../files/picker.js");
     const file = await pickFile(tr("Choose from Files"));
@@ -15,4 +16,8 @@ document.querySelector("[data-choose-table]")?.addEventListener("click", async (
   } catch (error) {
     showNotice(/** @type {Error} */ (error).message);
   }
-});
+}
+
+for (const button of document.querySelectorAll("[data-choose-table]")) {
+  button.addEventListener("click", () => choose(button));
+}

@@ -1,0 +1,39 @@
+"""Returns the cells of a workbook as the editor displays them. This runs only in `previews.render_child`.
+
+The result is JSON: the visible sheets that have cells, as `displayed_sheets.DisplayedSheet`.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from penncloud.platform.i18n import reader_locale
+from penncloud.services.previews.office_numbers import format_number, format_text
+from penncloud.services.sheets.child import perform
+from penncloud.services.sheets.model import Cell, Content, Workbook
+from penncloud.services.sheets.protocol import Request
+
+
+def answer(content: bytes) -> bytes:
+    result = perform(Request("read", "xlsx", msgspec.Raw(b"[]")), content)
+    workbook = msgspec.json.decode(result.data, type=Workbook)
+    sheets = [
+        (sheet.name, [[_displayed(each, workbook) for each in row] for row in sheet.cells])
+        for sheet in workbook.sheets
+        if sheet.cells and not sheet.hidden
+    ]
+    return msgspec.json.encode(sheets)
+
+
+def _displayed(content: Content, workbook: Workbook) -> str:
+    cell = content if isinstance(content, Cell) else Cell(content)
+    code = workbook.styles[cell.s].format or "General"
+    match cell.v:
+        case None:
+            return ""
+        case bool():
+            return str(cell.v).upper()
+        case str():
+            return cell.v if cell.error else format_text(cell.v, code)
+    region = reader_locale.get().region
+    return format_number(str(cell.v), code, region, is_from_1904=workbook.date1904)

@@ -1,0 +1,92 @@
+"""The pages and the API of mail merges, with tables from Files and from forms."""
+
+import re
+
+from penncloud.platform.scheduling.long_bytes import stream_of
+from penncloud.services.sheets.model import SetCells, SetStyle, Style
+from tests.harness.jobs import run_due_jobs
+from tests.services.sheets import workbooks
+from tests.services.word.documents import document, paragraph
+from tests.services.word.letters import texts
+from tests.web.api.case import ApiCase, basic
+
+_ROWS = [
+    ["Email", "Name", "Gift", "Day", "Zip"],
+    ["grace@penncloud", "<Grace>", 1200.5, 45000, 1234],
+    ["admin@penncloud", None, 0.1 + 0.2, 45001, 99999],
+]
+_FORMATS = {2: '"$"#,##0.00', 3: "d mmmm yyyy", 4: "00000"}
+
+
+class MergeTests(ApiCase):
+    async def upload(self, name, content):
+        """Store a file, and return its link."""
+        answer = await self.ada.browser.send("PUT", f"/dav/{name}", content, {})
+        self.assertEqual(answer.status, 201)
+        home = self.cloud.files.home("ada")
+        return f"/f/ada/{(await home.lookup([name])).id}"
+
+    def donors(self):
+        cells = [(y, x, value) for y, row in enumerate(_ROWS) for x, value in enumerate(row)]
+        styles = [SetStyle(1, (1, x, 2, x), Style(format=code)) for x, code in _FORMATS.items()]
+        return self.upload("donors.xlsx", workbooks.apply(b"", SetCells(1, cells), *styles))
+
+    async def draft(self, text):
+        message = f"Subject: Thanks, {{{{Name}}}}\r\nContent-Type: text/html\r\n\r\n{text}".encode()
+        return await self.cloud.mail.drafts.save(self.cloud.mail.mailbox("ada"), stream_of(message))
+
+    async def subjects(self, user):
+        await run_due_jobs(self.cloud.jobs, self.cloud.table, self.cloud.environment)
+        return [each.entry.subject async for each in self.cloud.mail.mailbox(user).all("inbox")]
+
+    async def test_a_spreadsheet_is_previewed_as_displayed_tested_and_sent(self):
+        browser = self.frontend.browser()
+        await browser.log_in("ada")
+        await self.draft("<p>{{gift}} on {{day}}, {{zip}}</p>")
+        message = re.search('value="(ada/drafts/.+?)"', (await browser.get("/mail/merges")).text)[1]
+        answer = await browser.post(
+            "/mail/merges", {"message": message, "link": await self.donors()}
+        )
+        url = answer.header("location")
+        self.assertRegex(
+            (await browser.get(url)).text, "(?s)1 row has a problem.*Thanks, &lt;Grace&gt;"
+        )
+        self.assertIn("$1,200.50 on 15 March 2023, 01234", (await browser.get(f"{url}/text")).text)
+        self.assertIn("no value for Name", (await browser.get(f"{url}?check=1")).text)
+        await browser.post(url, {"action": "test", "nonce": "1"})
+        self.assertEqual(
+            (await self.subjects("ada"), await self.subjects("grace")), (["Thanks, <Grace>"], [])
+        )
+        for _ in range(2):
+            await browser.post(url, {"action": "send"})
+            self.assertEqual(
+                (await self.subjects("grace"), await self.subjects("admin")),
+                (["Thanks, <Grace>"], []),
+            )
+        results = (await browser.get(f"{url}/results.csv")).text
+        self.assertRegex(results, "2,Email sent,\r\nadmin@penncloud.*3,Skipped,no value for Name")
+
+    async def test_a_script_writes_to_the_respondents_of_a_form(self):
+        design = {"title": "Fair", "questions": [{"id": "a", "kind": "text", "title": "Name"}]}
+        path = (await self.ada.call("POST", "/forms", {"design": design}))["path"]
+        await self.client(basic("grace")).call("PUT", f"{path}/answer", {"values": {"a": ["Gigi"]}})
+        body = {"table": {"link": path}, "folder": "drafts", "uid": await self.draft("{{Name 2}}")}
+        script = await self.with_token("ada", "mail", "files")
+        self.assertEqual(
+            await script.refusal("POST", "/mail/merges", body), (403, "insufficient_scope")
+        )
+        url = f"/mail/merges/{(await self.ada.call('POST', '/mail/merges', body))['id']}"
+        self.assertEqual((await script.call("GET", f"{url}/rows/0"))["text"].strip(), "Gigi")
+        self.assertEqual(await script.refusal("GET", f"{url}/rows/1"), (404, "no_such_merge"))
+        await script.call("POST", f"{url}/send", {})
+        self.assertEqual(await script.refusal("DELETE", url), (409, "bad_merge"))
+        self.assertEqual(await self.subjects("grace"), ["Thanks, grace"])
+        self.assertEqual((await script.call("GET", f"{url}/rows"))["rows"][0]["status"], "sent")
+
+    async def test_letters_need_consent_for_empty_fields(self):
+        letter = await self.upload("letter.docx", document(paragraph("{{Name}}: {{Gift}}")))
+        body = {"table": {"link": await self.donors()}, "document": letter}
+        await self.ada.refusal("POST", "/mail/letters", body)
+        self.assertEqual(self.ada.message, "Line 3: no value for Name.")
+        answer = await self.ada.send("POST", "/mail/letters", body | {"accept_empty": True})
+        self.assertEqual(texts(answer.body), ["<Grace>: $1,200.50", ": $0.30"])
