@@ -6,7 +6,7 @@ A feature implements a protocol and lists the object in `Feature.offers`. Other 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import date, tzinfo
 from typing import Final, NamedTuple, Protocol
 
@@ -88,6 +88,7 @@ class CalendarMailer(Protocol):
         subject: str,
         text: str,
         calendar: tuple[str, bytes],
+        is_asked_for: bool = False,
     ) -> str:
         """Mail an iTIP message (a method and its data), once per token.
 
@@ -244,6 +245,43 @@ class ResponseLinks(Protocol):
 
     async def answered_forms(self, user: str) -> Mapping[str, str]:
         """Return the titles of the newest forms whose responses a user can import, by their links."""
+
+
+class CannotWriteSheet(PennCloudError):
+    """The user cannot write rows into a spreadsheet. The message tells why."""
+
+
+class SheetIsBusy(PennCloudError):
+    """Somebody is changing a spreadsheet, or has locked it. A later attempt can succeed."""
+
+
+# A string is never a formula.
+type SheetValue = str | float
+
+
+class SheetRows(NamedTuple):
+    """Rows for a spreadsheet, with a value for each heading. The first value is the row's key.
+
+    A row of the sheet whose key `is_deleted` keeps only that key, and gets the `deleted` values by heading.
+    """
+
+    headings: Sequence[str]
+    rows: Sequence[Sequence[SheetValue]]
+    is_deleted: Callable[[str], bool] = lambda _: False
+    deleted: Mapping[str, SheetValue] = {}
+
+
+class SheetWriter(Protocol):
+    """Writes rows into xlsx files with a user's rights. The methods raise CannotWriteSheet, SheetIsBusy."""
+
+    async def create(self, user: str, title: str, headings: Sequence[str], token: str) -> str:
+        """Create a spreadsheet in the user's files, once for each token. Return its permanent link."""
+
+    async def check(self, user: str, link: str, key_heading: str) -> str:
+        """Check that `put` can write to a spreadsheet, and return its permanent link."""
+
+    async def put(self, user: str, link: str, rows: SheetRows) -> None:
+        """Replace the rows with the same keys, and append the others. This can be repeated."""
 
 
 class BadPoll(PennCloudError):

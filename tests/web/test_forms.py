@@ -59,7 +59,7 @@ class FormsTests(ApiCase):
         receipt = re.search('name="receipt" value="(.+?)"', page)[1]
         await self.send("Eva", receipt=receipt)
         table = await self.owner.get(f"{self.path}/answers.csv")
-        self.assertRegex(table.text, r"Note\r\n.*,Eva,,,Late,\r\n$")
+        self.assertRegex(table.text, r"Note,Edited\r\n.*,Eva,,,Late,,2023-11-14 [\d:]+\r\n$")
         await self.visitor.post(f"{self.link}/withdraw", {"receipt": receipt})
         self.assertEqual(((await self.visitor.get(own)).status, await self.names()), (404, []))
 

@@ -51,6 +51,7 @@ from penncloud.services.files.service import Files
 from penncloud.services.files.shares.access_rules import ACCESS_RULES
 from penncloud.services.files.shares.links import LINK_INDEX
 from penncloud.services.files.sharing import NOTICE_LIMIT
+from penncloud.services.files.sheets.keyed_rows import KeyedRows
 from penncloud.services.files.sheets.room import SheetRoom
 from penncloud.services.files.sheets.rows import SHEET_SAVING
 from penncloud.services.files.sheets.service import SheetHistoryDeletion, Sheets
@@ -139,6 +140,7 @@ class FilesFeature(Feature):
             GivenFiles(self._common, self._trees),
             FileFinder(self._table, self.files),
             TableFiles(self._common, self.files),
+            KeyedRows(self._common, self.files, self.sheets),
         )
 
     def secrets(self) -> Sequence[Secret]:

@@ -10,12 +10,24 @@ from attrs import frozen
 from penncloud.platform.i18n import Size, message_of, tr
 from penncloud.services.common import Common
 from penncloud.services.cooperation import TableSource
-from penncloud.services.files.home.addresses import parse_address
+from penncloud.services.files.home.addresses import Address, parse_address
 from penncloud.services.files.home.latest import codec_in_editors, unwritten_content, with_edits
 from penncloud.services.files.service import Files
 from penncloud.services.files.tree.entries import Denied, FilesError
 from penncloud.services.formats.csv_tables import NotATable
 from penncloud.services.formats.tables.sources import TableFile
+from penncloud.services.identity.renamed_users import RenamedUsers
+
+
+def address_in_link(url: str, renamed: RenamedUsers) -> Address | None:
+    """Return the file to which a permalink or the URL of a file's page leads, if it is one of these."""
+    try:
+        link = urlsplit(url)
+    except ValueError:
+        return None
+    # The pages of files have the address in their query.
+    [named, *_] = parse_qs(link.query).get("id", [link.path])
+    return parse_address(named, renamed)
 
 
 @frozen
@@ -26,10 +38,7 @@ class TableFiles(TableSource):
     _files: Files
 
     async def read(self, user: str, url: str, zone: tzinfo, max_bytes: int) -> TableFile | None:
-        link = urlsplit(url)
-        # The pages of files have the address in their query.
-        [named, *_] = parse_qs(link.query).get("id", [link.path])
-        address = parse_address(named, self._common.renamed)
+        address = address_in_link(url, self._common.renamed)
         if address is None or not self._common.parts.is_on("files"):
             return None
         home = self._files.home(user)

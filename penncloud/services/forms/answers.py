@@ -2,6 +2,7 @@
 
 The id of a user's answer follows from the user. Without a login, and in an anonymous form, it is the digest
 of a *receipt*: a random string that only the author has. So a repeated request replaces its own answer.
+If a form `allows_several`, a user gives each further answer a receipt, and can then also open it by its id.
 
 Invariants:
 
@@ -18,7 +19,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Final
+from typing import Final, Literal
 
 from attrs import define, evolve, field, frozen
 from msgspec.structs import replace
@@ -31,7 +32,7 @@ from penncloud.platform.stored import keep_unknown
 from penncloud.services.base.blobs import BlobWriter
 from penncloud.services.base.edits import NO_BASE, Base
 from penncloud.services.base.fields import clean_line
-from penncloud.services.base.records import UNKNOWN, Identity, name_of
+from penncloud.services.base.records import UNKNOWN, Column, Identity, name_of
 from penncloud.services.base.rights import Edit, NotAllowed, Read
 from penncloud.services.base.throttle import Limit, TooManyAttempts
 from penncloud.services.common import Common
@@ -51,6 +52,7 @@ from penncloud.services.forms.rows import (
     ANSWERED,
     ANSWERS,
     FILES,
+    FURTHER,
     ID_CHARS,
     ORDER,
     OWNED,
@@ -63,6 +65,7 @@ from penncloud.services.forms.rows import (
 )
 from penncloud.services.forms.totals import NoPlace
 from penncloud.services.identity.accounts import find_account, find_identity
+from penncloud.services.identity.profiles import Persons
 from penncloud.services.identity.rows import is_guest
 
 MAX_FILE_BYTES: Final = 25_000_000
@@ -195,6 +198,23 @@ class Answers:
         answer_id, _ = await self._identify(access, receipt)
         return await self._forms.row(access.form.id).get(ANSWERS[answer_id]) if answer_id else None
 
+    async def all_own(
+        self, access: Access[Read], last: str, limit: int
+    ) -> tuple[list[Answer], str]:
+        """Return a page of the answers that the user has given by name, and the next cursor.
+
+        The newest is first, except that the answer without a receipt is last.
+        """
+        if needs_receipt(access):
+            return [], ""
+        row = self._forms.row(access.form.id)
+        person = id_for(access.form, await find_identity(self._table, access.user or ""))
+        keys = (await row.take(FURTHER.under(person).after(last), limit + 1)).keys()
+        ids = [each[-ID_CHARS:] for each in keys[:limit]]
+        has_more = len(keys) > limit
+        found = await row.get_many([ANSWERS[x] for x in (ids if has_more else [*ids, person])])
+        return [each for each in found if each], keys[limit - 1] if has_more else ""
+
     async def has_voted(self, access: Access[Read]) -> bool:
         """Return whether the user has answered an anonymous form."""
         if access.user is None or not access.form.design.is_anonymous:
@@ -289,17 +309,17 @@ class Answers:
         answer_id, author = await self._identify(access, receipt)
         own = await self.own(access, receipt)
         # A repeated request with a receipt must not go on to the answer that the user has given by name.
-        if own is None or (receipt and own.author):
+        if own is None or (own.author and receipt not in ("", own.id)):
             return
 
         async def apply(change: Change) -> None:
             # A place can be given back after the last day.
             if not change.form.design.limits:
                 self._check_open(change.form)
-            if expected is not None:
-                stored = await change.row.get(ANSWERS[answer_id])
-                if stored and stored.values != expected:
-                    raise AnswerChanged
+            stored = await change.row.get(ANSWERS[answer_id])
+            _check_unlocked(stored)
+            if stored and expected not in (None, stored.values):
+                raise AnswerChanged
             if await self._remove(change, answer_id) and change.form.design.is_anonymous and author:
                 voters = set(await change.row.get(VOTERS) or ()) - {id_for(change.form, author)}
                 change.operations.append(VOTERS.put(sorted(voters)))
@@ -361,6 +381,23 @@ class Answers:
             if not last:
                 return
 
+    async def get(self, access: Access[Read], answer_id: str) -> Answer:
+        """Return anybody's answer. Raises NotAllowed, NoSuchAnswer."""
+        _check_sees_answers(access.is_insider)
+        access.check_unsealed()
+        row = self._forms.row(access.form.id)
+        answer = await row.get(ANSWERS[answer_id]) if _ID.fullmatch(answer_id) else None
+        if answer is None:
+            raise NoSuchAnswer
+        return answer
+
+    async def people_of(self, answers: Sequence[Answer]) -> Persons:
+        """Return the authors of some answers, and those who have decided about them."""
+        deciders = [each.decision.decider for each in answers if each.decision]
+        return await self._common.people.identify(
+            [*(x.author for x in answers if x.author), *deciders]
+        )
+
     async def file(self, access: Access[Read], answer_id: str, question_id: str) -> AnswerFile:
         """Return a file that was uploaded with an answer.
 
@@ -398,10 +435,20 @@ class Answers:
             return answer_id, user
         if not answer_id and await self._is_signed(form, receipt):
             answer_id = receipt[:ID_CHARS]
-        # A user can open what they have answered before the login, and cannot give a second answer.
+        # A user can open what they have answered before the login.
         if user and not await self._forms.row(form.id).get(ANSWERS[answer_id]):
-            return id_for(form, user), user
+            return await self._id_by_name(form, user, receipt), user
         return answer_id, UNKNOWN
+
+    async def _id_by_name(self, form: Form, user: Identity, receipt: str) -> str:
+        """Return the id of the user's answer that has a receipt as its id, or else that of a new answer."""
+        if _ID.fullmatch(receipt):
+            named = await self._forms.row(form.id).get(ANSWERS[receipt])
+            if named and named.author == user:
+                return receipt
+        if form.design.allows_several:
+            return digest_of(f"further {form.id} {user} {receipt}")
+        return id_for(form, user)
 
     async def _is_signed(self, form: Form, receipt: str) -> bool:
         expected = await self.signed_receipt(form, receipt[:ID_CHARS])
@@ -416,15 +463,20 @@ class Answers:
             raise FormChanged(tr("Somebody has changed this form in the meantime."))
         stored = await change.row.read(ANSWERS[request.answer_id])
         old = stored.value
+        _check_unlocked(old)
         merged = self._merged(form, request, old)
         answer = self._checked(form, merged, old)
 
         if old is None:
             _check_number_of_answers(change)
+            if _is_further(form, answer) and not form.design.allows_several:
+                raise FormChanged(tr("Somebody has changed this form in the meantime."))
         if form.design.is_anonymous:
             await self._hide_author(change, request, is_new=old is None)
         else:
-            _list_answer(change, answer, is_new=old is None)
+            answer = self._versioned(change, answer, old, has_upload=bool(merged.files))
+            is_new_request = form.design.needs_approval and answer.version == totals.changes
+            _list_answer(change, answer, is_new=old is None or is_new_request)
         begins_to_wait = _take_places(change, answer, old)
 
         # A form that is over its limit still takes a change that does not enlarge it.
@@ -443,6 +495,25 @@ class Answers:
         change.operations.append(written)
         totals.size_bytes += len(written.value) - stored.size
         return answer, totals.position(answer.id)
+
+    def _versioned(
+        self, change: Change, answer: Answer, old: Answer | None, *, has_upload: bool
+    ) -> Answer:
+        """Return an answer with its version and the time of its edit. Saving it unchanged is no edit."""
+        if old is None:
+            return replace(answer, version=change.totals.changes)
+        is_same = (old.values, old.name, old.address) == (
+            answer.values,
+            answer.name,
+            answer.address,
+        )
+        if is_same and not has_upload:
+            return replace(
+                answer, edited_s=old.edited_s, version=old.version, decision=old.decision
+            )
+        change.totals.has_edits = True
+        edited_s = int(self._common.environment.now())
+        return replace(answer, edited_s=edited_s, version=change.totals.changes)
 
     def _merged(self, form: Form, request: _Request, old: Answer | None) -> _Request:
         """Merge a submission with changes made elsewhere to its answer. Raises AnswerIsGone, EditConflict."""
@@ -568,7 +639,9 @@ class Answers:
             return False
         change.totals.remove(design, answer_id, design.tallies(stored.value.values))
         change.totals.size_bytes -= stored.size
-        change.operations += [stored.column.delete(), ORDER[stored.value.position].delete()]
+        change.totals.decided -= stored.value.is_locked
+        change.operations.append(stored.column.delete())
+        change.operations += [each.delete() for each in index_entries(change.form, stored.value)]
         if design.is_anonymous and not change.totals.answers:
             change.operations.append(VOTERS.delete())
         await self._replace_files(change, Answer(answer_id, {}), {})
@@ -605,6 +678,24 @@ async def has_changed_hands(common: Common, answer: Answer) -> bool:
 def id_for(form: Form, user: Identity) -> str:
     """Return the id of a user's answer; in an anonymous form, the user's entry in `VOTERS`."""
     return digest_of(f"user {form.id} {user}")
+
+
+def index_entries(form: Form, answer: Answer) -> list[Column[Literal[True]]]:
+    """Return the columns that list an answer of a form that is not anonymous."""
+    entries = [ORDER[answer.position]]
+    if _is_further(form, answer):
+        newest_first = f"{10**12 - answer.created_s:013d}{answer.id}"
+        entries.append(FURTHER[id_for(form, answer.author), newest_first])
+    return entries
+
+
+def _is_further(form: Form, answer: Answer) -> bool:
+    return bool(answer.author) and answer.id != id_for(form, answer.author)
+
+
+def _check_unlocked(answer: Answer | None) -> None:
+    if answer and answer.is_locked:
+        raise CannotAnswer(tr("This response is locked, because it has been approved or rejected."))
 
 
 def _file_name(sent: str) -> str:
@@ -661,7 +752,7 @@ def _check_number_of_answers(change: Change) -> None:
 def _list_answer(change: Change, answer: Answer, *, is_new: bool) -> None:
     """Add a non-anonymous answer to the order of arrival, and have the owner notified if it is new."""
     form = change.form
-    change.operations.append(ORDER[answer.position].mark())
+    change.operations += [each.mark() for each in index_entries(form, answer)]
     is_by_creator = name_of(answer.author) == (name_of(form.creator) or form.owner)
     if is_new and not is_by_creator and not form.audience:
         change.totals.unannounced = change.totals.changes

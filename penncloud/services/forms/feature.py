@@ -16,20 +16,23 @@ from penncloud.services.base.declarations import ExportedFile, Feature, Inherita
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.parts import Part
 from penncloud.services.base.records import UNKNOWN, Identity
-from penncloud.services.base.restoration import Restoration, lacks_cells
+from penncloud.services.base.restoration import Restoration, lacks_cells, was_moved
 from penncloud.services.base.rights import Edit, Read
 from penncloud.services.base.secrets import Secret
 from penncloud.services.base.trash import CannotRestore, NotInTrash
 from penncloud.services.common import Common
 from penncloud.services.formats.csv_tables import write_rows
 from penncloud.services.forms.access_rules import ACCESS_RULES
-from penncloud.services.forms.answers import Answers, id_for
+from penncloud.services.forms.answers import Answers, id_for, index_entries
 from penncloud.services.forms.consequences import form_consequences
 from penncloud.services.forms.damage import FormFinder
 from penncloud.services.forms.dates import DatePolls
+from penncloud.services.forms.decisions import Decisions
+from penncloud.services.forms.file_archive import FileArchive
 from penncloud.services.forms.forms import SEALED, Access, Change, Forms
 from penncloud.services.forms.links import FormLinks
 from penncloud.services.forms.polls import AudiencePolls
+from penncloud.services.forms.questions import Design
 from penncloud.services.forms.response_tables import ResponseTables
 from penncloud.services.forms.rows import (
     ANSWERED,
@@ -38,19 +41,22 @@ from penncloud.services.forms.rows import (
     FORM,
     FORM_LINK,
     FORM_ROWS,
+    FURTHER,
     ID_CHARS,
     LINK_ROW,
-    ORDER,
     OWNED,
     OWNER_ROWS,
     POLL_ROW,
+    SHEET_FLOW,
     TOTALS,
     TRASHED,
     UPKEEP,
     VOTERS,
+    Answer,
     AnswerFile,
     FileReferences,
 )
+from penncloud.services.forms.sheet_flows import DECISION_HEADINGS, SheetFlows
 from penncloud.services.forms.trash import TRASH_EXPIRY, FormTrash, as_restored
 from penncloud.services.forms.upkeep import FormMaintenance, FormNotifications
 from penncloud.services.identity.accounts import find_identity
@@ -85,6 +91,9 @@ class FormsFeature(Feature):
         self._common = common
         self.forms = Forms(common)
         self.answers = Answers(common, self.forms)
+        self.decisions = Decisions(common, self.forms, self.answers)
+        self.flows = SheetFlows(common, self.forms, self.answers)
+        self.archive = FileArchive(self.forms, self.answers)
         self.links = FormLinks(common, self.forms)
         self.dates = DatePolls(common, self.forms)
         self._trash = FormTrash(common, self.forms)
@@ -99,7 +108,11 @@ class FormsFeature(Feature):
         )
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
-        return {UPKEEP: self._upkeep.run, TRASH_EXPIRY: self._trash.expire}
+        return {
+            UPKEEP: self._upkeep.run,
+            SHEET_FLOW: self.flows.run,
+            TRASH_EXPIRY: self._trash.expire,
+        }
 
     def trash(self) -> FormTrash:
         return self._trash
@@ -123,29 +136,42 @@ class FormsFeature(Feature):
     ) -> AsyncIterator[list[list[str | Decimal | date]]]:
         """Yield the headings and a row for each answer, in the reader's language. Raises NotAllowed."""
         design, totals = access.form.design, access.totals
-        has_waiting = design.has_waiting_list or bool(totals.waiting)
         heads = (
             []
             if design.is_anonymous
             else [tr("Time"), trc("of a person", "Name"), tr("Username"), tr("Mail address")]
         )
-        heads += [tr("Waiting list")] if has_waiting else []
+        heads += [tr("Waiting list")] if access.has_waiting else []
+        # These follow the questions, whose columns scripts may count.
+        last_heads = [tr("Edited")] if totals.has_edits else []
+        last_heads += [tr("Status"), *DECISION_HEADINGS] if access.has_decisions else []
         rows: list[list[str | Decimal | date]] = [
-            [*map(translate, heads), *(each.title for each in design.questions)]
+            [
+                *map(translate, heads),
+                *(each.title for each in design.questions),
+                *map(translate, last_heads),
+            ]
         ]
         async for answers in self.answers.pages(access):
-            people = await self._common.people.identify(x.author for x in answers if x.author)
+            people = await self.answers.people_of(answers)
             for answer in answers:
                 cells: list[str | Decimal | date] = []
                 if not design.is_anonymous:
                     person = people[answer.author]
-                    time = datetime.fromtimestamp(int(answer.created_s), zone).replace(tzinfo=None)
+                    time = _local_time(answer.created_s, zone)
                     cells += [time, answer.name or person.label, person.username, answer.address]
-                if has_waiting:
+                if access.has_waiting:
                     cells.append(Decimal(totals.position(answer.id)) or "")
-                rows.append(
-                    [*cells, *(x.table_value(answer.values, zone) for x in design.questions)]
-                )
+                cells += (each.table_value(answer.values, zone) for each in design.questions)
+                if totals.has_edits:
+                    cells.append(_local_time(answer.edited_s, zone) if answer.edited_s else "")
+                if access.has_decisions:
+                    decision = answer.decision
+                    cells.append(translate(answer.status(design)))
+                    cells += (
+                        [people[decision.decider].label, decision.comment] if decision else ["", ""]
+                    )
+                rows.append(cells)
             yield rows
             rows = []
 
@@ -170,17 +196,15 @@ class FormsFeature(Feature):
         identity = await find_identity(self._table, owner)
         async for mark in OWNER_ROWS.open(self._table, owner).scan(ANSWERED):
             row = self.forms.row(mark.key[-ID_CHARS:])
-            if (asked := await row.get(FORM)) and (
-                answer := await row.get(ANSWERS[id_for(asked, identity)])
-            ):
-                texts = [
-                    {"question": x.title, "answer": x.texts(answer.values, UTC)}
-                    for x in asked.design.questions
-                    if x.id in answer.values
-                ]
-                yield json_file(
-                    f"answered/{asked.id}.json", {"title": asked.design.title, "answers": texts}
-                )
+            if (asked := await row.get(FORM)) is None:
+                continue
+            person = id_for(asked, identity)
+            if answer := await row.get(ANSWERS[person]):
+                yield json_file(f"answered/{asked.id}.json", _exported(asked.design, answer))
+            for key in await row.keys(FURTHER.under(person)):
+                if answer := await row.get(ANSWERS[key[-ID_CHARS:]]):
+                    path = f"answered/{asked.id}-{answer.short_id}.json"
+                    yield json_file(path, _exported(asked.design, answer))
 
     async def consequences(self, action: Action) -> Sequence[Consequence]:
         found = form_consequences(self._common, self.forms, self.links, action)
@@ -234,6 +258,9 @@ class FormsFeature(Feature):
     async def repair_restored(self, row: bytes) -> None:
         for owner in OWNER_ROWS.values_of(row) or ():
             await self._trash.schedule_all(owner)
+            if not await was_moved(self._table):
+                for key in await OWNER_ROWS.open(self._table, owner).keys(OWNED):
+                    await self.flows.end_after_restore(key[-ID_CHARS:])
             async for access in self.forms.all_of(owner):
                 await self.forms.count(access.form)
 
@@ -288,8 +315,8 @@ class FormsFeature(Feature):
         await self.forms.erase(form.id)
         await self.forms.enlist(form)
         async for answer in source.scan(ANSWERS):
-            order = [] if form.design.is_anonymous else [ORDER[answer.value.position].mark()]
-            await row.mutate([answer.column.put(answer.value), *order])
+            entries = [] if form.design.is_anonymous else index_entries(form, answer.value)
+            await row.mutate([answer.column.put(answer.value), *(each.mark() for each in entries)])
         async for file in source.scan(FILES):
             writer = await self.forms.blobs.create(row)
             async for piece in saved.blobs.read(file.value.blob):
@@ -300,3 +327,20 @@ class FormsFeature(Feature):
             [FORM.put(form), TOTALS.put(totals), VOTERS.put(await source.get(VOTERS) or [])]
         )
         await self.forms.count(form)
+
+
+def _local_time(unix_s: int, zone: tzinfo) -> datetime:
+    return datetime.fromtimestamp(unix_s, zone).replace(tzinfo=None)
+
+
+def _exported(design: Design, answer: Answer) -> dict[str, object]:
+    """Return an answer for the export of its author."""
+    texts = [
+        {"question": each.title, "answer": each.texts(answer.values, UTC)}
+        for each in design.questions
+        if each.id in answer.values
+    ]
+    exported: dict[str, object] = {"title": design.title, "answers": texts}
+    if answer.decision:
+        exported |= {"decision": answer.decision.verdict, "comment": answer.decision.comment}
+    return exported

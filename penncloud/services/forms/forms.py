@@ -22,6 +22,7 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.blobs import Blobs
 from penncloud.services.base.concurrency import KeyedLock, gather_limited, retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base
+from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.base.records import USED, Columns, Row
 from penncloud.services.base.rights import (
     Checked,
@@ -41,6 +42,7 @@ from penncloud.services.forms.rows import (
     ANSWERED,
     DELETED,
     FILES,
+    FLOW,
     FORM,
     FORM_LINK,
     FORM_ROWS,
@@ -51,6 +53,7 @@ from penncloud.services.forms.rows import (
     OWNER_ROWS,
     POLL_ROW,
     POLLS,
+    SHEET_FLOW,
     TOTALS,
     TRASHED,
     UPKEEP,
@@ -78,6 +81,7 @@ _MAX_ATTEMPTS: Final = 1000
 _OPENED_AT_ONCE: Final = 16
 # The time in which a new poll has to be posted.
 _POSTING_S: Final = 3600.0
+_FLOW_DELAY_S: Final = 5.0
 
 NO_LINK: Final = tr("This form has no public link.")
 SEALED: Final = tr("The responses to an anonymous form are shown after it has closed.")
@@ -125,6 +129,14 @@ class Access(Generic[Checked]):
     @property
     def sees_answers(self) -> bool:
         return self.is_insider or (self.sees_totals and self.form.kind != "form")
+
+    @property
+    def has_waiting(self) -> bool:
+        return self.form.design.has_waiting_list or bool(self.totals.waiting)
+
+    @property
+    def has_decisions(self) -> bool:
+        return self.form.design.needs_approval or self.totals.decided > 0
 
     def check_unsealed(self) -> None:
         """Raise NotAllowed while nobody may see the answers."""
@@ -187,11 +199,12 @@ class Forms:
     ) -> Access[Edit]:
         """Create a form of the user or of a group, once for each `token`.
 
-        Raises BadForm, NotAllowed, QuotaExceeded.
+        Raises BadForm, NotAllowed, QuotaExceeded, UpgradePending.
         """
         common = self._common
         owner = owner or user
         await self._check_may_create(user, owner, audience)
+        await self._check_finalized(design)
         form_id = common.environment.entropy(ID_CHARS // 2).hex()
         if token:
             form_id = await self._id_for_token(user, owner, audience, token)
@@ -233,6 +246,11 @@ class Forms:
         may_ask = not audience or await self._audiences.includes(audience, user)
         if not (may_own and may_ask and await find_account(self._table, user)):
             raise NotAllowed(tr("You cannot create a form there."))
+
+    async def _check_finalized(self, design: Design) -> None:
+        # The previous release would ignore locks, and take several answers for one.
+        if design.handles_requests:
+            await self._common.migrations.require_finalized(NEW_FORMATS)
 
     async def _id_for_token(self, user: str, owner: str, audience: str, token: str) -> str:
         """Return the same id for each repetition of a request. The signature keeps it unguessable."""
@@ -356,9 +374,10 @@ class Forms:
     ) -> Form:
         """Save an edited design: merge it by its `base`, or else replace it if `revision` is still current.
 
-        Raises BadForm, EditConflict, FormChanged, QuotaExceeded.
+        Raises BadForm, EditConflict, FormChanged, QuotaExceeded, UpgradePending.
         """
         design = self.checked(design)
+        await self._check_finalized(design)
         user = access.user or access.form.owner
         room = await self._common.quotas.room(access.form.owner)
 
@@ -481,7 +500,7 @@ class Forms:
 
     async def _attempt(self, form_id: str, apply: Callable[[Change], Awaitable[T]]) -> T:
         row = self.row(form_id)
-        form, stored = await row.read_many((FORM, TOTALS))
+        form, stored, flow = await row.read_many((FORM, TOTALS, FLOW))
         if form.value is None or stored.value is None:
             raise NoSuchForm
         totals = stored.value
@@ -502,6 +521,8 @@ class Forms:
                 await self.count(change.form)
             if totals.untold or change.leaves_garbage:
                 await self._common.jobs.schedule_within(UPKEEP, form_id, 1.0)
+            if flow.value and flow.value.is_behind(totals):
+                await self._common.jobs.schedule_within(SHEET_FLOW, form_id, _FLOW_DELAY_S)
         return result
 
     def _check_stays_closed(self, old: Form, change: Change) -> None:

@@ -80,6 +80,10 @@ _ANONYMOUS_HINT: Final = tr(
 )
 _RESULTS_HINT: Final = tr("They see the charts, but no names or text answers.")
 _WAITING_HINT: Final = tr("When a spot opens up, the next person gets it and is notified.")
+_SEVERAL_HINT: Final = tr("Use this for requests that recur, such as expense claims.")
+_APPROVAL_HINT: Final = tr(
+    "The form's editors approve or reject each response. That locks it, and notifies its sender."
+)
 
 
 class BadForm(PennCloudError):
@@ -205,6 +209,16 @@ class Design(Stored, frozen=True, omit_defaults=True):
     closes_s: Annotated[float | None, Field(tr("Last day"), clean=_check_deadline), EARLIEST] = None
     places: Annotated[int | None, Integer(tr("Total spots"), 0, MAX_ANSWERS, empty=None)] = None
     has_waiting_list: Annotated[bool, Switch(tr("Waiting list"), hint=_WAITING_HINT)] = False
+    allows_several: Annotated[
+        bool, Switch(tr("A person can send several responses"), hint=_SEVERAL_HINT)
+    ] = False
+    needs_approval: Annotated[bool, Switch(tr("Responses need approval"), hint=_APPROVAL_HINT)] = (
+        False
+    )
+
+    @property
+    def handles_requests(self) -> bool:
+        return self.allows_several or self.needs_approval
 
     @property
     def asked(self) -> list[Question]:
@@ -248,6 +262,16 @@ def checked_design(design: Design, new_id: Callable[[], str]) -> Design:
             tr(
                 "An anonymous form cannot have files, a waiting list or spots for single options, "
                 "which can reveal who has responded."
+            )
+        )
+    if design.is_anonymous and design.handles_requests:
+        raise BadForm(
+            tr("An anonymous form cannot have approvals, or several responses per person.")
+        )
+    if design.needs_approval and design.limits:
+        raise BadForm(
+            tr(
+                "A form with approvals cannot limit spots, because rejected responses would keep theirs."
             )
         )
     return _within_limits(design)

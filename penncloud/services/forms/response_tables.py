@@ -19,7 +19,6 @@ from penncloud.services.formats.csv_tables import NotATable
 from penncloud.services.formats.tables.person_fields import EMAIL, is_bare_address
 from penncloud.services.formats.tables.sources import TableFile, file_of_rows
 from penncloud.services.forms.forms import Access, Forms, NoSuchForm
-from penncloud.services.forms.questions import Design
 from penncloud.services.identity.accounts import is_valid_name
 
 _PATH: Final = re.compile(r"/forms/([^/]+)(?:/.*)?")
@@ -50,7 +49,7 @@ class ResponseTables(TableSource, ResponseLinks):
             async for page in self._as_rows(access, zone):
                 rows = [list(each) for each in page]
                 if not access.form.design.is_anonymous:
-                    self._add_addresses(access.form.design, rows if data else rows[1:])
+                    self._add_addresses(access, rows if data else rows[1:])
                 data += file_of_rows(rows)
                 if len(data) > max_bytes:
                     size = Size(max_bytes)
@@ -78,12 +77,13 @@ class ResponseTables(TableSource, ResponseLinks):
             if each.form.kind == "form" and each.totals.answers and not each.is_sealed
         }
 
-    def _add_addresses(self, design: Design, rows: Sequence[list[object]]) -> None:
+    def _add_addresses(self, access: Access[Read], rows: Sequence[list[object]]) -> None:
         """Fill in missing addresses. Users are not asked for one, and visitors can leave it out."""
-        # The questions are the last columns.
+        design = access.form.design
+        first_question = _ADDRESS + 1 + access.has_waiting
         asking = [
             index
-            for index, each in enumerate(design.questions, -len(design.questions))
+            for index, each in enumerate(design.questions, first_question)
             if EMAIL.hinted.heading(each.title)
         ]
         for row in rows:

@@ -7,7 +7,7 @@ from typing import Annotated, Final, Literal, TypeAlias
 
 from msgspec.structs import replace
 
-from penncloud.platform.i18n import Locale
+from penncloud.platform.i18n import Locale, tr
 from penncloud.platform.stored import Stored
 from penncloud.services.base.blobs import BLOB_CELLS, BlobRef
 from penncloud.services.base.jobs.queue import JobKind
@@ -20,6 +20,7 @@ from penncloud.services.base.records import (
     Identity,
     RowKind,
     json_of,
+    worded_json_of,
 )
 from penncloud.services.base.references import BackupCell, Reference, ReferenceFinder
 from penncloud.services.base.strictness import EITHER
@@ -37,6 +38,13 @@ UPKEEP: Final = JobKind(
     "forms-upkeep",
     "Sends the confirmations of a form, counts its size, and deletes its unused data.",
 )
+SHEET_FLOW: Final = JobKind("forms-sheet", "Copies the responses to a form into its spreadsheet.")
+Verdict: TypeAlias = Literal["approved", "rejected", "reopened"]
+_VERDICTS: Final = {
+    "approved": tr("Approved"),
+    "rejected": tr("Rejected"),
+    "reopened": tr("Reopened"),
+}
 
 
 class ChosenEvent(Stored, frozen=True, omit_defaults=True):
@@ -144,12 +152,24 @@ class TrashedForm(Stored, frozen=True):
         return TRASH_LIST[self.deleted_ms, self.form.id]
 
 
+class Decision(Stored, frozen=True):
+    """An editor's decision about the `seen_version` of an answer."""
+
+    verdict: Verdict
+    comment: str
+    decider: Identity
+    decided_s: int
+    seen_version: int
+
+
 class Answer(Stored, frozen=True, omit_defaults=True):
     """One person's answer to a form. In an anonymous form, it has only `id` and `values`.
 
     name, address: what somebody without a login has typed. Nothing proves them.
     is_mailed: the limits of mail by strangers allow messages to the address.
     locale: that of the page on which the address was typed, for those messages.
+    edited_s: when its author last changed it, or 0.
+    version: `Totals.changes` at its last edit or decision. So a withdrawn answer's version never returns.
     """
 
     id: str
@@ -161,6 +181,24 @@ class Answer(Stored, frozen=True, omit_defaults=True):
     created_s: int = 0
     locale: Locale | None = None
     bindings: Bindings = ()  # of the address
+    edited_s: int = 0
+    version: int = 0
+    decision: Decision | None = None
+
+    @property
+    def is_locked(self) -> bool:
+        return self.decision is not None and self.decision.verdict != "reopened"
+
+    def status(self, design: Design) -> str:
+        """Return the state of the approval in words, or "" if the answer needs none."""
+        if self.decision:
+            return _VERDICTS[self.decision.verdict]
+        return tr("Awaiting approval") if design.needs_approval else ""
+
+    @property
+    def short_id(self) -> str:
+        """The start of the id, which names the answer in spreadsheets and zip files."""
+        return self.id[:12]
 
     @property
     def position(self) -> str:
@@ -171,6 +209,27 @@ class Answer(Stored, frozen=True, omit_defaults=True):
 class AnswerFile(Stored, frozen=True):
     name: str
     blob: BlobRef
+
+
+class SheetFlow(Stored, frozen=True, omit_defaults=True):
+    """The spreadsheet at `link` that gets a form's answers, with the rights of `user`. See `sheet_flows`.
+
+    revocation: the account's `revocation_id`. The flow ends if that changes.
+    changes, waiting: those of the `Totals` that the spreadsheet has.
+    problem: why the flow has ended, if it has.
+    """
+
+    user: Identity
+    revocation: bytes
+    link: str
+    zone: str
+    locale: Locale
+    changes: int = -1
+    waiting: tuple[str, ...] = ()
+    problem: str = ""
+
+    def is_behind(self, totals: Totals) -> bool:
+        return not self.problem and self.changes < totals.changes
 
 
 OWNER_ROWS: Final = RowKind(
@@ -211,6 +270,15 @@ TOTALS: Final = FORM_ROWS.column("totals", json_of(Totals), "the counts and the 
 ANSWERS: Final = FORM_ROWS.columns("answer/ID", json_of(Answer), "an answer")
 ORDER: Final = FORM_ROWS.columns(
     "order/POSITION", MARK, "an answer, by its time; not in anonymous forms"
+)
+FURTHER: Final = FORM_ROWS.columns(
+    "further/PERSON/POSITION",
+    MARK,
+    "one of several answers by a user, the newest first; PERSON is a digest",
+    key=(TEXT, TEXT),
+)
+FLOW: Final = FORM_ROWS.column(
+    "sheet", worded_json_of(SheetFlow), "the spreadsheet that gets the answers"
 )
 FILES: Final = FORM_ROWS.columns(
     "file/ANSWER/QUESTION", json_of(AnswerFile), "an uploaded file", key=(TEXT, TEXT)

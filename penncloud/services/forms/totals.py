@@ -37,6 +37,8 @@ class Totals(Stored, omit_defaults=True):
     untold: the answers whose authors get a message, each with the `changes` at its cause and whether it has
         moved up from the waiting list.
     unannounced: the `changes` at the latest new answer, until the owner is told of it.
+    decided: the number of answers that are approved or rejected.
+    has_edits: an answer has been edited. It stays false in an anonymous form.
     """
 
     counts: dict[str, int] = {}
@@ -45,6 +47,8 @@ class Totals(Stored, omit_defaults=True):
     size_bytes: int = 0
     changes: int = 0
     unannounced: int = 0
+    decided: int = 0
+    has_edits: bool = False
 
     @property
     def answers(self) -> int:

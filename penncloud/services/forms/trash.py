@@ -35,6 +35,7 @@ from penncloud.services.forms.answers import MAX_FORM_BYTES
 from penncloud.services.forms.forms import ADDRESS, Access, Forms
 from penncloud.services.forms.rows import (
     DELETED,
+    FLOW,
     FORM,
     FORM_LINK,
     OWNER_ROWS,
@@ -104,7 +105,9 @@ class FormTrash(TrashBin):
         trashed = TrashedForm(form.value, deleted_ms, totals.value.size_bytes, stamp)
         await self._list(form.value.owner).mark(trashed.entry)
         # Rewriting the totals makes the changes that are in flight fail.
-        await row.mutate([*totals.replace(totals.value), FORM.delete(), TRASHED.put(trashed)])
+        await row.mutate(
+            [*totals.replace(totals.value), FORM.delete(), FLOW.delete(), TRASHED.put(trashed)]
+        )
 
     async def items(
         self, user: str, limit: int, before: tuple[float, str] | None

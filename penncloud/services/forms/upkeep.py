@@ -30,13 +30,14 @@ from penncloud.services.cooperation import CalendarMailer, CannotPlan, NoticeSen
 from penncloud.services.forms.answers import Answers, has_changed_hands
 from penncloud.services.forms.dates import DatePolls
 from penncloud.services.forms.forms import Change, Forms, NoSuchForm
-from penncloud.services.forms.rows import ANSWERS, DELETED, Answer, Form
+from penncloud.services.forms.rows import ANSWERS, DELETED, FLOW, SHEET_FLOW, Answer, Form
 from penncloud.services.forms.totals import Totals
 from penncloud.services.identity.accounts import find_account, find_identity
 from penncloud.services.identity.groups import find_group
 
 _PLACE: Final = Kind("place", tr("Spots from waiting lists"))
-_ANSWER: Final = Kind("form_answer", tr("Responses to your forms"))
+NEW_ANSWER: Final = Kind("form_answer", tr("Responses to your forms"))
+_DECISION: Final = Kind("form_decision", tr("Decisions about your responses"))
 _MAX_TOLD_MEMBERS: Final = 20
 _TOLD_PER_RUN: Final = 100
 _LIMITED_PAUSE_S: Final = 3600.0
@@ -45,7 +46,7 @@ _LIMITED_PAUSE_S: Final = 3600.0
 @frozen
 class FormNotifications(Source):
     name = "forms"
-    kinds = (_ANSWER, _PLACE)
+    kinds = (NEW_ANSWER, _DECISION, _PLACE)
 
     _forms: Forms
 
@@ -56,7 +57,7 @@ class FormNotifications(Source):
             each
             for each in stored
             if (access := await self._forms.find(user, each.key.split("/")[1]))
-            and (access.is_insider or each.kind == _PLACE.name)
+            and (access.is_insider or each.kind != NEW_ANSWER.name)
         ]
         return SourceNotifications(shown, len(shown))
 
@@ -90,6 +91,8 @@ class FormMaintenance:
             retry_at = self._common.environment.now() + PAUSE_WHILE_OFF_S
         elif found:
             await forms.count(found.form)
+            if (flow := await row.get(FLOW)) and flow.is_behind(found.totals):
+                await self._common.jobs.schedule(SHEET_FLOW, form_id)
             with suppress(CannotPlan, NoSuchForm):
                 await self._dates.complete(found.form)
             if not await self._send_messages(found.form, found.totals):
@@ -116,7 +119,7 @@ class FormMaintenance:
             if answer is None:
                 continue
             is_waiting = answer_id in totals.waiting
-            subject = _subject(form, is_waiting=is_waiting, has_moved_up=has_moved_up)
+            subject = _subject(form, answer, is_waiting=is_waiting, has_moved_up=has_moved_up)
             key = f"forms/{form.id}/{answer_id}/{number}"
             if answer.address:
                 await self._mail_author(form, answer, subject, key)
@@ -163,7 +166,7 @@ class FormMaintenance:
             await notifications.add(
                 user,
                 Notification(
-                    f"{prefix}{number}", _ANSWER.name, title, "", f"/forms/{form.id}/results"
+                    f"{prefix}{number}", NEW_ANSWER.name, title, "", f"/forms/{form.id}/results"
                 ),
             )
 
@@ -182,8 +185,11 @@ class FormMaintenance:
         cause = MailCause(users, f"/forms/{form.id}/results", writer, answer.locale)
         paragraphs = (
             subject,
+            *([answer.decision.comment] if answer.decision and answer.decision.comment else []),
             tr("Responses go to {name}.", name=owner.label),
-            tr("You can view, edit or withdraw your response here:"),
+            tr("You can view your response here:")
+            if answer.is_locked
+            else tr("You can view, edit or withdraw your response here:"),
             url,
             tr("If you did not respond to this form, you can ignore this email."),
         )
@@ -197,9 +203,16 @@ class FormMaintenance:
 
     async def _notify_author(self, form: Form, answer: Answer, subject: str, key: str) -> None:
         account = await find_account(self._common.table, name_of(answer.author))
-        if account and account.identity == answer.author:
-            notification = Notification(key, _PLACE.name, subject, "", f"/forms/{form.id}")
-            await self._common.notifications.add(account.name, notification)
+        if account is None or account.identity != answer.author:
+            return
+        url = f"/forms/{form.id}"
+        if form.design.allows_several or answer.decision:
+            url += f"?receipt={answer.id}"
+        if answer.decision:
+            notification = Notification(key, _DECISION.name, subject, answer.decision.comment, url)
+        else:
+            notification = Notification(key, _PLACE.name, subject, "", url)
+        await self._common.notifications.add(account.name, notification)
 
 
 def announcement_prefix(form: Form) -> str:
@@ -214,8 +227,15 @@ async def _forget(told: Mapping[str, tuple[int, bool]], announced: int, change: 
     change.totals.untold = {k: v for k, v in change.totals.untold.items() if told.get(k) != v}
 
 
-def _subject(form: Form, *, is_waiting: bool, has_moved_up: bool) -> str:
+def _subject(form: Form, answer: Answer, *, is_waiting: bool, has_moved_up: bool) -> str:
     title = form.design.title
+    match answer.decision and answer.decision.verdict:
+        case "approved":
+            return tr("Your response to “{title}” was approved", title=title)
+        case "rejected":
+            return tr("Your response to “{title}” was rejected", title=title)
+        case "reopened":
+            return tr("Your response to “{title}” was reopened", title=title)
     if is_waiting:
         return tr("You are on the waiting list of “{title}”", title=title)
     if has_moved_up:

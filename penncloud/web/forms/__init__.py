@@ -17,10 +17,11 @@ from penncloud.web.core.application import Application, ErrorStatuses
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.links import PasswordPage
 from penncloud.web.forms._answering import MAX_BODY_BYTES, AnswerPages
-from penncloud.web.forms._api import api, calendar_api
+from penncloud.web.forms._api import api, calendar_api, sheet_api
 from penncloud.web.forms._dates import DatePages
 from penncloud.web.forms._editor import EditorPages
 from penncloud.web.forms._polls import PollPages
+from penncloud.web.forms._requests import RequestPages
 from penncloud.web.forms._results import FormTopic, ResultPages
 
 _ERRORS: Final[ErrorStatuses] = {
@@ -76,6 +77,15 @@ def mount(app: Application, context: WebContext) -> None:
     get("/forms/<address>/answers.xlsx")(results.send_workbook)
     post("/forms/<address>/answers/<answer_id>/delete")(results.delete_answer)
     get("/forms/<address>/answers/<answer_id>/files/<question_id>")(results.send_file)
+    get("/forms/<address>/files.zip")(results.send_archive)
+
+    requests = RequestPages(context, feature)
+    get("/forms/<address>/answers/<answer_id>")(requests.show_answer)
+    post("/forms/<address>/answers/<answer_id>/decision")(requests.decide)
+    with context.gates.of("spreadsheets"):
+        get("/forms/<address>/sheet")(requests.show_sheet)
+        post("/forms/<address>/sheet")(requests.change_sheet)
+        sheet_api.mount(app, context)
 
     polls, dates = PollPages(context, feature), DatePages(context, feature)
     with context.gates.of("chat"):

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from functools import partial, wraps
-from typing import Final
+from typing import Any, Final
 from urllib.parse import SplitResult, urlencode
 
 from attrs import define, evolve, field, frozen
@@ -31,6 +31,7 @@ from penncloud.services.forms.dates import DatePolls
 from penncloud.services.forms.forms import Access, FormChanged, Forms, NoSuchForm
 from penncloud.services.forms.merging import answer_base
 from penncloud.services.forms.questions import MAX_FILE_QUESTIONS, BadAnswer
+from penncloud.services.forms.rows import Answer
 from penncloud.services.forms.totals import NoPlace
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import LinkPreview, WebContext
@@ -56,6 +57,7 @@ MAX_BODY_BYTES: Final = (MAX_FILE_QUESTIONS + 1) * MAX_FILE_BYTES
 # The receipt of the first answer that a browser without a login has given to one form.
 _RECEIPT_COOKIE: Final = "penncloud_answer"
 _RECEIPT_KEPT_S: Final = 365 * 86_400
+_PAGE: Final = 20
 
 _NOT_SAVED: Final = tr("Your response is not saved yet. Check the marked questions.")
 _ANONYMITY_CHANGED: Final = tr(
@@ -82,21 +84,40 @@ class AnswerPages:
         receipt = request.query.text("receipt", "")
         if not (receipt or request.query.text("other", "")):
             receipt, _ = await self._earlier(request, access)
-        own = await self._answers.own(access, receipt)
+        is_for_new = access.form.design.allows_several and not receipt
+        own = None if is_for_new else await self._answers.own(access, receipt)
         if own is None:
             problem = ""
             if receipt:
                 problem = tr("This response was withdrawn or deleted, or the link is incomplete.")
             blank = Submission({}, base=answer_base(access.form.design, None))
             return await self._questions(request, access, blank, problem, 404)
-        if own.author:  # The login leads to this answer.
+        if own.author and (access.form.design.allows_several or receipt == own.id):
+            receipt = own.id
+        elif own.author:  # The login leads to this answer.
             receipt = ""
-        if request.query.text("change", ""):
+        if request.query.text("change", "") and not own.is_locked:
             base = answer_base(access.form.design, own)
             return await self._questions(
                 request, access, Submission(own.values, receipt, own.name, own.address, base=base)
             )
-        return form_page(self._context, request, "answered.html", access, own=own, receipt=receipt)
+        return form_page(
+            self._context,
+            request,
+            "answered.html",
+            access,
+            own=own,
+            receipt=receipt,
+            people=await self._answers.people_of([own]) if own.decision else {},
+            **await self._own_list(request, access, own),
+        )
+
+    async def _own_list(
+        self, request: WebRequest, access: Access[Read], shown: Answer | None
+    ) -> dict[str, Any]:
+        """Return the template values that list the user's responses, unless there is only the shown one."""
+        answers, last = await self._answers.all_own(access, request.query.text("after", ""), _PAGE)
+        return {"own_answers": [] if answers == [shown] else answers, "own_last": last}
 
     def with_password(self, show: _Show) -> _Show:
         """Return a handler that asks for the password of the link first, if the visitor needs it."""
@@ -124,7 +145,7 @@ class AnswerPages:
         This is for respondents who have not logged in. Without an answer, both are "".
         """
         receipt = request.cookie(_cookie_of(access))
-        if receipt and not access.user:
+        if receipt and not (access.user or access.form.design.allows_several):
             own = await self._answers.own(access, receipt)
             if own:
                 return receipt, own.name
@@ -170,7 +191,7 @@ class AnswerPages:
         labels = answer_labels(design, zone_for(request, access.form))
         try:
             with ask_on_conflict(labels, fields, has_file=bool(sent.uploads)):
-                await self._answers.submit(access, sent)
+                answer, _ = await self._answers.submit(access, sent)
         except AnswerIsGone as error:
             as_new = evolve(sent, base=answer_base(design, None))
             return await ask_again(as_new, sentence(error), 409)
@@ -182,7 +203,8 @@ class AnswerPages:
             return await ask_again(sent, _TOO_MANY, 429)
         if access.user is None and not receipt:
             request.set_cookie(_cookie_of(access), sent.receipt, _RECEIPT_KEPT_S, path_of(access))
-        query = f"?{urlencode({'receipt': sent.receipt})}" if sent.receipt else ""
+        receipt = answer.id if answer.author and sent.receipt else sent.receipt
+        query = f"?{urlencode({'receipt': receipt})}" if receipt else ""
         return see_other(request, path_of(access) + query)
 
     async def _questions(
@@ -196,8 +218,9 @@ class AnswerPages:
         problems: dict[str, str] | None = None,
         is_for_other: bool = False,
     ) -> bytes:
-        own = await self._answers.own(access, sent.receipt)
         form = access.form
+        is_for_new = form.design.allows_several and not sent.receipt
+        own = None if is_for_new else await self._answers.own(access, sent.receipt)
         author = own.author if own else access.user
         has_place = own is not None and own.id not in access.totals.waiting
         return form_page(
@@ -218,6 +241,7 @@ class AnswerPages:
             is_withdrawn=bool(request.query.text("withdrawn", "")),
             conflicts=await self._dates.conflicts_in(access, zone_for(request, form)),
             max_file_bytes=MAX_FILE_BYTES,
+            **await self._own_list(request, access, own),
         )
 
 
@@ -236,9 +260,11 @@ def _submission(
         if each.kind == "number" and each.id in values:
             values[each.id] = [plain_number(x) for x in values[each.id]]
     receipt, name, address = (fields.text(each, "") for each in ("receipt", "name", "address"))
-    if not receipt and needs_receipt(access):
+    if not receipt and access.user and access.form.design.is_anonymous:
+        receipt = uid_of(fields)
+    elif not receipt and (needs_receipt(access) or access.form.design.allows_several):
         files = [(each.name, each.writer.size) for each in uploads.values()]
-        receipt = uid_of(fields) if access.user else uid_of(fields, values, name, address, files)
+        receipt = uid_of(fields, values, name, address, files)
     return Submission(
         values=values,
         receipt=receipt,

@@ -107,7 +107,7 @@ class EditorPages:
         try:
             with ask_on_conflict(labels, fields):
                 saved = (await self._forms.revise(access, design, base=base)).design
-        except (BadForm, QuotaExceeded) as error:
+        except (BadForm, QuotaExceeded, UpgradePending) as error:
             if not request.wants_page:
                 raise WebError(422, sentence(error)) from error
             return self._page(request, access, design, base, problem=sentence(error))

@@ -13,8 +13,9 @@ from penncloud.services.base.rights import Read
 from penncloud.services.forms.feature import FormsFeature
 from penncloud.services.forms.forms import Access, NoSuchForm
 from penncloud.services.forms.questions import AVAILABILITIES, SCALE
-from penncloud.services.forms.rows import ID_CHARS, Form
+from penncloud.services.forms.rows import ID_CHARS, Form, SheetFlow
 from penncloud.services.identity.profiles import city_zones, find_zone
+from penncloud.services.identity.renamed_users import shown_name
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.links import is_unlocked
@@ -57,6 +58,12 @@ def path_of(access: Access[Read]) -> str:
     A member who has only its id does not learn the public link.
     """
     return f"/forms/{access.form.id if access.user else access.form.address}"
+
+
+def sheet_url(flow: SheetFlow) -> str:
+    """Return the URL path of a flow's spreadsheet, with the current username of its owner."""
+    owner, _, entry_id = flow.link.removeprefix("/f/").partition("/")
+    return f"/f/{shown_name(owner)}/{entry_id}"
 
 
 def zone_for(request: WebRequest, form: Form) -> tzinfo:

@@ -90,12 +90,18 @@ class ResultPages:
         access = await self._open(request, address)
         if access.is_sealed:
             return await self._page(request, "sealed.html", access, tab="/answers")
-        answers, last = await self._feature.answers.page(
-            access, request.query.text("after", ""), _PAGE
-        )
+        is_filtered = bool(request.query.text("pending", "")) and access.has_decisions
+        read = self._feature.decisions.pending if is_filtered else self._feature.answers.page
+        answers, last = await read(access, request.query.text("after", ""), _PAGE)
         people = await self._context.cloud.people.identify(x.author for x in answers if x.author)
         return await self._page(
-            request, "table.html", access, answers=answers, last=last, people=people
+            request,
+            "table.html",
+            access,
+            answers=answers,
+            last=last,
+            people=people,
+            is_filtered=is_filtered,
         )
 
     async def delete_answer(self, request: WebRequest, address: str, answer_id: str) -> bytes:
@@ -149,6 +155,13 @@ class ResultPages:
         )
         self._begin_download(request, address, file.name, "application/octet-stream")
         await request.send_all(self._feature.forms.blobs.read(file.blob))
+
+    async def send_archive(self, request: WebRequest, address: str) -> None:
+        access = await self._open(request, address)
+        access.check_unsealed()
+        name = f"{access.form.design.title[:60]}.zip"
+        self._begin_download(request, address, name, "application/zip")
+        await request.send_all(self._feature.archive.pieces(access, time_zone(request)))
 
     async def _page(
         self, request: WebRequest, template: str, access: Access[Read], **values: Any

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
+from types import EllipsisType
 from typing import Generic, NamedTuple
 
 from attrs import frozen
@@ -45,7 +46,8 @@ from penncloud.services.sheets.protocol import Result
 from penncloud.services.sheets.references import overlap, parse_range, quote_sheet, range_name
 from penncloud.store.table import Conflict, Unavailable
 
-Rows = Sequence[Sequence[Value]]
+CellChange = Value | EllipsisType  # `...` leaves a cell as it is.
+Rows = Sequence[Sequence[CellChange]]
 _EVERYTHING: Range = 0, 0, MAX_ROWS - 1, MAX_COLUMNS - 1
 
 
@@ -62,6 +64,10 @@ class WouldDamage(FilesError):
 
 class NoSpace(FilesError):
     """The owner's quota keeps earlier changes from being saved."""
+
+
+class SheetChanged(FilesError):
+    """The spreadsheet has changed since the writer read it."""
 
 
 class Place(NamedTuple):
@@ -135,12 +141,23 @@ class Cells(Generic[Checked]):
             await self._sheets.choose_codec(self._document, codec)
 
     async def write(
-        self: Cells[Edit], place: Place, rows: Rows, *, appends: bool, request_id: str = ""
+        self: Cells[Edit],
+        place: Place,
+        rows: Rows,
+        *,
+        appends: bool,
+        request_id: str = "",
+        seen_position: int | None = None,
     ) -> str:
-        """Write values to a range, or append them, once per `request_id`. Return the written range."""
+        """Write values to a range, or append them, once per `request_id`. Return the written range.
+
+        Raises SheetChanged if the log is no longer at a given `seen_position`.
+        """
         document_id = self._document.id
         async with self._sheets.turn(document_id, "write"):
-            position, written = await self._store(place, rows, request_id, appends=appends)
+            position, written = await self._store(
+                place, rows, request_id, seen_position, appends=appends
+            )
         try:
             log = await self._sheets.save(document_id, position)
         except PennCloudError:
@@ -156,7 +173,13 @@ class Cells(Generic[Checked]):
 
     @retry_on_conflict
     async def _store(
-        self: Cells[Edit], place: Place, rows: Rows, request_id: str, *, appends: bool
+        self: Cells[Edit],
+        place: Place,
+        rows: Rows,
+        request_id: str,
+        seen_position: int | None,
+        *,
+        appends: bool,
     ) -> tuple[int, str]:
         document, trees = self._document, self._sheets.trees
         marks = self._marks()
@@ -166,6 +189,8 @@ class Cells(Generic[Checked]):
         log, position, outlines = await self._sheets.outlines(document)
         await trees.storage.common.jobs.report_change(SHEET_SAVING, document.id)
         await log.catch_up()
+        if seen_position not in (None, log.position):
+            raise SheetChanged("the spreadsheet has changed in the meantime")
         if log.is_full:
             if log.head.lacks_space:
                 raise NoSpace("the owner of the file has no space left")
@@ -201,10 +226,10 @@ class Cells(Generic[Checked]):
         return log.position, written
 
 
-def _as_text(value: Value) -> Value:
+def _as_text(value: CellChange) -> CellChange:
     if isinstance(value, bool):
         return str(value).upper()
-    return None if value is None else str(value)
+    return value if value is None or value is ... else str(value)
 
 
 def _check_insertion(sheet: SheetOutline, row: int) -> None:
@@ -228,5 +253,6 @@ def _setting(sheet: SheetOutline, area: Range, rows: Rows) -> SetCells:
         (row, column, None if value == "" else value)
         for row, values in enumerate(rows, area[0])
         for column, value in enumerate(values, area[1])
+        if value is not ...
     ]
     return SetCells(sheet.id, cells)
