@@ -56,6 +56,8 @@ AREAS: Final = {
         Stop("/mail/compose", clicks=("#attach-from-cloud",), opened=".picker[open] li"),
         Stop("/mail/compose", clicks=("#open-templates",), opened="#template-choices p"),
         Stop("/mail/compose/edit-template"),
+        Stop("/mail/merges"),
+        Stop("/mail/merges/letters"),
         Stop("/mail/inbox/7", clicks=(".tools [data-snooze]",)),
     ],
     "files": [
