@@ -38,7 +38,8 @@ _PATCHES = (
     # When it opens a file, the library fills the fields that are linked to data. If that data is empty, the
     # field shows a prompt such as "[Address]", which has to stay.
     _Patch(
-        rf'return {_NAME}\.placeholderDocPart!==void 0\?\{{text:[^{{}}]+\}}:\{{text:"",showingPlaceholder:!1\}}',
+        rf"return {_NAME}\.placeholderDocPart!==void 0\?\{{text:[^{{}}]+\}}"
+        r':\{text:"",showingPlaceholder:!1\}',
         "return null",
     ),
 )

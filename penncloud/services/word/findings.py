@@ -189,8 +189,8 @@ def _loss(kind: LossKind, count: int) -> str:
             count,
         ),
         "authorship": trn(
-            "{count} character is wrongly marked as somebody’s tracked change.",
-            "{count} characters are wrongly marked as somebody’s tracked change.",
+            "{count} character is wrongly marked as a tracked change.",
+            "{count} characters are wrongly marked as a tracked change.",
             count,
         ),
         "part": trn(

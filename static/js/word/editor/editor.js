@@ -146,6 +146,7 @@ export async function createEditor(element, { bytes, isReadOnly, onChange }) {
   const context = { engine, scroller: element, reflow, tools: partOf(document, "[data-word-tools]"), signal: lifetime.signal };
   const findBar = new FindBar(context);
   const print = connectPrinting(context);
+  const zoom = connectZoom(context);
   const actions = {
     backToText: () => engine.setActiveScope({ kind: "body" }),
     link: connectLinks(context),
@@ -154,9 +155,9 @@ export async function createEditor(element, { bytes, isReadOnly, onChange }) {
     splitCell: connectCellSplitting(context),
     insertContents: () => reflow.onPaper(() => insertContents(engine)),
     updateContents: () => reflow.onPaper(() => engine.exec(COMMANDS.updateContents(""))),
-    pageSetup: connectPageSetup(context),
+    pageSetup: connectPageSetup(context, () => engine.getZoomMode().type === "fit" && zoom("fit")),
     find: () => findBar.toggle(),
-    zoom: connectZoom(context),
+    zoom,
     print,
   };
   const toolbar = new Toolbar(context, actions, FONTS);

@@ -18,8 +18,8 @@ const sidesOf = (page) => [page.pageWidthTwips, page.pageHeightTwips].sort((a, b
 /** Return the name of a paper, or "" for another size. @param {number[]} sides */
 const paperOf = (sides) => Object.keys(PAPERS).find((name) => PAPERS[name].every((side, index) => Math.abs(side - sides[index]) <= TOLERANCE_TWIPS)) ?? "";
 
-/** @param {import("./context.js").Context} context @returns {() => void} opens the dialog */
-export function connectPageSetup(context) {
+/** @param {import("./context.js").Context} context @param {() => void} onChange @returns {() => void} opens the dialog */
+export function connectPageSetup(context, onChange) {
   const { engine, reflow, tools } = context;
   const dialog = partOf(tools, "[data-page-dialog]");
   const fields = partOf(dialog, "form").elements;
@@ -55,6 +55,7 @@ export function connectPageSetup(context) {
       return refuse(tr("These margins leave no room for the text."));
     }
     const result = reflow.onPaper(() => engine.exec({ type: "setPageSetup", ...changes, scope: fields.scope.value }));
+    onChange();
     return result.ok || refuse(reasonText(result.reason));
   });
 

@@ -15,13 +15,10 @@ const ONE_COLUMN = { count: 1, gapTwips: 0, equalWidth: true, separator: false, 
 
 const sectionEndsIn = nodeFinder((node) => node.localName === "p" && childrenOf(childrenOf(node, "pPr")[0], "sectPr").length > 0);
 
-/** Lay out all pages anew. The library does that only for another zoom. @param {import("./context.js").Engine} engine */
-function layOut(engine) {
-  const mode = engine.getZoomMode();
-  const zoom = engine.getZoom();
-  engine.setZoom(zoom * 1.01);
-  engine.setZoom(zoom);
-  engine.setZoomMode(mode);
+/** Lay out all pages anew. The library has no method for that, but another filter needs it. @param {import("./context.js").Engine} engine */
+function layOut({ surface }) {
+  surface.setTrackedChangesFilter(() => true);
+  surface.setTrackedChangesFilter(null);
 }
 
 export class Reflow {
@@ -57,11 +54,16 @@ export class Reflow {
   /** Call a function while the pages are laid out as on paper. @template T @param {() => T} action @returns {T} */
   onPaper(action) {
     const widthTwips = this.#widthTwips;
+    if (!widthTwips) {
+      return action();
+    }
+    const { scrollLeft, scrollTop } = this.#scroller;
     this.setWidth(0);
     try {
       return action();
     } finally {
       this.setWidth(widthTwips);
+      this.#scroller.scrollTo(scrollLeft, scrollTop);
     }
   }
 
@@ -76,8 +78,11 @@ export class Reflow {
   /** @returns {Section[]} */
   sections() {
     const { surface } = this.#engine;
-    const ends = surface ? sectionEndsIn(surface.session.part().root) : [];
-    return surface ? [...ends.map(({ id }) => surface.sectionPropertiesAt(id)), surface.sectionProperties()] : [];
+    if (!surface) {
+      return []; // A file is loading.
+    }
+    const ends = sectionEndsIn(surface.session.part().root);
+    return [...ends.map(({ id }) => surface.sectionPropertiesAt(id)), surface.sectionProperties()];
   }
 
   /** Return whether a section has changed. @param {number} widthTwips */

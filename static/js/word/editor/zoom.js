@@ -23,12 +23,7 @@ export function connectZoom({ engine, scroller, reflow, signal }) {
     }
     engine.setZoomMode({ ...FIT, minZoom: PHONE_ZOOM, maxZoom: PHONE_ZOOM });
     reflow.setWidth(Math.round(((fittedWidth - 2 * GAP_PX) / PHONE_ZOOM) * TWIPS_PER_PX));
-    scrollToText(page);
-  }
-
-  /** @param {{ marginsTwips: { left: number }, gutterTwips?: number }} page */
-  function scrollToText({ marginsTwips, gutterTwips = 0 }) {
-    scroller.scrollLeft = ((marginsTwips.left + gutterTwips) / TWIPS_PER_PX) * PHONE_ZOOM - GAP_PX;
+    scroller.scrollLeft = ((page.marginsTwips.left + (page.gutterTwips ?? 0)) / TWIPS_PER_PX) * PHONE_ZOOM - GAP_PX;
   }
 
   /** @param {number} factor */
