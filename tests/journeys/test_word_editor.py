@@ -2,7 +2,6 @@
 
 import re
 from io import BytesIO
-from xml.etree import ElementTree
 from zipfile import ZipFile
 
 import pypdfium2
@@ -10,14 +9,12 @@ from PIL import Image
 from playwright.sync_api import expect
 
 from tests.journeys.browser import paste
-from tests.journeys.document_case import DocumentJourney, wait_for_state
+from tests.journeys.document_case import wait_for_state
+from tests.journeys.word_case import DRAWING, PATH, PREFIXES, WordJourney, click, text_box, texts_of
 from tests.journeys.word_pages import word_file
 from tests.services.word.documents import FOOTNOTE, SCHEMAS, paragraph, run
 from tests.tiers import second_tier
 
-PATH = "/dav/Plan.docx"
-DRAWING = f"{SCHEMAS}/drawingml/2006"
-PREFIXES = {"w": f"{SCHEMAS}/wordprocessingml/2006/main", "wp": f"{DRAWING}/wordprocessingDrawing"}
 RELATIONSHIP_ID = f"{{{SCHEMAS}/officeDocument/2006/relationships}}id"
 PAGE_BREAK = '<w:r><w:br w:type="page"/></w:r>'
 LINKED_PICTURE = f"""<w:r><w:drawing><wp:inline xmlns:wp="{PREFIXES["wp"]}">
@@ -35,14 +32,6 @@ PRINT_AT_ONCE = """new MutationObserver((_, observer) => {
 }).observe(document, { subtree: true, childList: true, attributes: true });"""
 
 
-def text_box(page):
-    return page.get_by_role("textbox", name="Document content")
-
-
-def texts_of(elements):
-    return ["".join(each.itertext()) for each in elements]
-
-
 def field(instruction, result):
     begin, separate, end = (
         f'<w:r><w:fldChar w:fldCharType="{kind}"/></w:r>' for kind in ("begin", "separate", "end")
@@ -50,27 +39,7 @@ def field(instruction, result):
     return f"{begin}<w:r><w:instrText>{instruction}</w:instrText></w:r>{separate}{run(result)}{end}"
 
 
-def click(page, *names):
-    for name in names:
-        page.get_by_role("button", name=name, exact=True).click()
-
-
-class WordEditorTests(DocumentJourney):
-    def open_file(self, visitor, content):
-        self.call(visitor, "PUT", PATH, content)
-        visitor.page.goto(self.origin(visitor) + "/files/Plan.docx?open=1")
-        wait_for_state(visitor.page, "saved")
-        expect(text_box(visitor.page)).to_be_focused()
-        return visitor.page
-
-    def stored(self, visitor, part="document"):
-        """Save the file, and return a function that finds elements in one of its parts."""
-        visitor.page.keyboard.press("Control+s")
-        wait_for_state(visitor.page, "saved")
-        package = ZipFile(BytesIO(self.call(visitor, "GET", PATH).body()))
-        root = ElementTree.fromstring(package.read(f"word/{part}.xml"))
-        return lambda path: root.findall(f".//{path}", PREFIXES)
-
+class WordEditorTests(WordJourney):
     def test_formats_and_replacements_reach_the_file(self):
         ann = self.new_user("wordformats")
         page = self.open_file(ann, word_file(paragraph("Plan"), paragraph("one cat, two cats")))
