@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from datetime import tzinfo
 from typing import NamedTuple, Protocol
 
 from penncloud.services.calendars.ical.components import Component
 from penncloud.services.calendars.ical.fields import written_address
 from penncloud.services.calendars.ical.objects import BUSY_TITLE, CalendarObject
-from penncloud.services.identity.profiles import words_of
 
 
 class MailedVisitor(NamedTuple):
@@ -31,20 +31,28 @@ def without_visitor(data: bytes) -> bytes:
     content = CalendarObject(data)
     public = content.times_only()
     for event, source in zip(public.components, content.components, strict=True):
-        names = _words_of_guests(source)
+        names = _names_of_guests(source)
         # Until the owner edits it, the title is "PAGE: NAME".
         title, location = source.text("SUMMARY").partition(": ")[0], source.text("LOCATION")
-        event.set_text("SUMMARY", title if names.isdisjoint(words_of(title)) else BUSY_TITLE)
-        if names.isdisjoint(words_of(location)):
+        event.set_text("SUMMARY", BUSY_TITLE if _mentions(title, names) else title)
+        if not _mentions(location, names):
             event.set_text("LOCATION", location)
     return public.calendar.encode()
 
 
-def _words_of_guests(event: Component) -> set[str]:
+def _names_of_guests(event: Component) -> set[str]:
+    """Return the words in the names and addresses of the people who are invited."""
     names = (
         f"{line.parameter('CN')} {written_address(line).rpartition('@')[0]}"
         for line in event.all("ATTENDEE")
         if line.parameter("ROLE").upper() != "CHAIR"
         and line.parameter("CUTYPE").upper() not in ("ROOM", "RESOURCE")
     )
-    return {word for name in names for word in words_of(name) if word.isalpha()}
+    return {word for name in names for word in re.findall(r"\w{2,}", name.casefold())}
+
+
+def _mentions(text: str, names: set[str]) -> bool:
+    text = text.casefold()
+    words = re.findall(r"\w+", text)
+    # Some scripts have no spaces between words.
+    return any(name in words if name.isascii() else name in text for name in names)

@@ -65,21 +65,30 @@ async def personal_busy_events(
     addresses: Collection[str],
     *,
     bookings: RoomBookings,
+    with_open_mail: bool,
 ) -> AsyncIterator[tuple[CalendarView[BusyTimes], ShownOccurrence, str]]:
     """Yield the occurrences that occupy the user of the views, with their free/busy types.
 
     The views are those that show the user as busy. Raises TooManyRepetitions.
+    with_open_mail: unanswered invitations by mail count, although anybody can send them.
     """
     for view in views:
         is_for_room = None
         for each in await view.occurrences(start_s, end_s, zone):
-            if not (kind := _personal_kind(view, each, each.item.with_aliases(addresses))):
+            own = each.item.with_aliases(addresses)
+            kind = _personal_kind(view, each, own)
+            if not kind or (not with_open_mail and _is_open_mail(each, own)):
                 continue
             if each.item.uid.startswith(BOOKING_PREFIX):
                 is_for_room = is_for_room or await bookings.room_bookings(view.owner)
                 if is_for_room(each.item) and not _is_alone(each.occurrence.component, addresses):
                     continue
             yield view, each, kind
+
+
+def _is_open_mail(shown: ShownOccurrence, addresses: Collection[str]) -> bool:
+    notes, answers = shown.item.notes, answers_of(shown.occurrence.component, addresses)
+    return notes.get(INVITED) == "mail" and (UNTOUCHED in notes or "NEEDS-ACTION" in answers)
 
 
 def _is_alone(event: Component, addresses: Collection[str]) -> bool:
@@ -95,13 +104,8 @@ def _is_alone(event: Component, addresses: Collection[str]) -> bool:
 def _personal_kind(
     view: CalendarView[BusyTimes], shown: ShownOccurrence, addresses: Collection[str]
 ) -> str:
-    event, notes = shown.occurrence.component, shown.item.notes
+    event = shown.occurrence.component
     if is_of_other_member(view, shown.item):
-        return ""
-    # Otherwise anybody could fill a person's time by sending mail.
-    if notes.get(INVITED) == "mail" and (
-        UNTOUCHED in notes or "NEEDS-ACTION" in answers_of(event, addresses)
-    ):
         return ""
     # Feeds mark their holidays as free, and a subscriber cannot change that in the event.
     is_feed = SOURCE in view.collection.properties and not view.has_birthdays

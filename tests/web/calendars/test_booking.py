@@ -1,7 +1,5 @@
 """Booking pages through their pages, the API and CalDAV. It is Tuesday, 14 November 2023, 22:13 UTC."""
 
-import email
-import email.policy
 import html
 import re
 from datetime import datetime
@@ -11,7 +9,6 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.base.consequences import Action
 from penncloud.services.base.edits import NO_BASE
-from penncloud.services.calendars.booking.feature import BookingFeature
 from penncloud.services.calendars.booking.rows import BOOKINGS, MAINTENANCE, OWNER_ROWS, REQUESTS
 from penncloud.services.calendars.booking.settings import BadBookingPage, hours_text, parse_hours
 from penncloud.services.calendars.cells import CALENDAR_ROWS
@@ -19,13 +16,7 @@ from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.fields import EventFields
 from penncloud.services.cooperation import CalendarReceiver
 from tests.services.calendars.case import component, ics
-from tests.web.api.case import Client, basic
-from tests.web.calendars.pages_case import PagesCase
-
-SETTINGS = {"title": "Office hours", "time_zone": "berlin", "hours": ["", "", "9-11", *[""] * 4]}
-SETTINGS |= {"duration_minutes": 60, "horizon_days": 3}
-NINE = int(datetime.fromisoformat("2023-11-15T09:00+01:00").timestamp())
-TEN = NINE + 3600
+from tests.web.calendars.booking_case import NINE, SETTINGS, TEN, BookingCase
 
 
 class HoursTests(SynchronousTestCase):
@@ -66,54 +57,6 @@ class HoursTests(SynchronousTestCase):
 
     def test_a_day_has_no_more_periods_than_its_field_can_hold(self):
         self.assertRaises(BadBookingPage, parse_hours, ",".join(f"{x}-{x + 1}" for x in range(20)))
-
-
-class BookingCase(PagesCase):
-    async def setUp(self):
-        await super().setUp()
-        self.feature = self.cloud.feature(BookingFeature)
-        self.api = Client(self.frontend, basic("ada"))
-        self.visitor, self.seen = self.frontend.browser(), set()
-
-    async def new_page(self, **changes):
-        self.page = await self.api.call("POST", "/booking-pages", SETTINGS | changes)
-        self.path = self.page["path"]
-
-    async def slots(self, query=""):
-        page = await self.visitor.get(self.path + query)
-        return re.findall(r'start=\d+">([^<]*)<', page.text)
-
-    async def status(self, path=""):
-        return (await self.visitor.get(path or self.path)).status
-
-    async def mails(self):
-        items = [x async for x in self.cloud.mail.queue.all() if x.id not in self.seen]
-        self.seen |= {each.id for each in items}
-        raws = [await self.cloud.mail.bodies.read_all(each.message_id, 10**6) for each in items]
-        return [email.message_from_bytes(raw, policy=email.policy.default) for raw in raws]
-
-    async def ask(self, start=NINE, address="kim@example.org", name="Kim"):
-        await self.visitor.get(f"{self.path}?start={TEN}")
-        fields = {"start": str(start), "name": name, "address": address, "zone": "Asia/Tokyo"}
-        return await self.visitor.post(self.path, fields)
-
-    async def link(self, *arguments, **options):
-        await self.ask(*arguments, **options)
-        (self.mail,) = await self.mails()
-        return re.search(r"/book/\S+", self.mail.get_body(["plain"]).get_content())[0]
-
-    async def booked(self):
-        link = await self.link()
-        self.assertEqual((await self.visitor.post(link, {"start": str(NINE)})).status, 303)
-        return link
-
-    async def invitation(self):
-        (mail,) = await self.mails()
-        self.assertIn("kim@example.org", mail["to"])
-        return next(x for x in mail.walk() if x.get_content_type() == "text/calendar").get_content()
-
-    async def news(self):
-        return [each.title for each in (await self.cloud.notifications.news("ada")).notifications]
 
 
 class VisitorTests(BookingCase):
@@ -284,6 +227,14 @@ class VisitorTests(BookingCase):
         await grace.post(link, {"start": str(TEN)})
         self.assertEqual(await self.slots(), ["09:00"])
 
+    async def test_the_page_does_not_announce_an_invitation_that_was_refused(self):
+        await self.new_page(description="x" * 2000)
+        self.cloud.mail.outbox.max_bytes = 1500
+        page = (await self.visitor.get(await self.booked())).text
+        self.assertEqual(await self.mails(), [])
+        self.assertIn("Your booking is confirmed.", page)
+        self.assertNotIn("The invitation goes to", page)
+
     async def test_the_answer_is_required_and_reaches_the_owner(self):
         await self.new_page(question="Which class?")
         self.assertIn("Answer the question", (await self.ask()).text)
@@ -342,6 +293,14 @@ class OwnerTests(BookingCase):
         self.assertIn(page["path"], (await self.browser.get("/calendar/booking")).text)
         slots = await self.api.call("GET", f"/booking-pages/{page['key']}/slots")
         self.assertEqual(slots["starts"], ["2023-11-15T14:00:00Z", "2023-11-15T14:30:00Z"])
+
+    async def test_the_api_takes_dates_and_tells_the_subject(self):
+        await self.cloud.scheduling.rooms.put("root", "laser", kind="instrument")
+        await self.new_page(hours=[""] * 7, dates=["2023-11-20 11-12, 2-3"], room="laser")
+        self.assertEqual(self.page["subject"], "instrument")
+        self.assertEqual(self.page["settings"]["dates"], ["2023-11-20 11:00-12:00, 14:00-15:00"])
+        slots = await self.api.call("GET", f"/booking-pages/{self.page['key']}/slots")
+        self.assertEqual(slots["starts"], ["2023-11-20T10:00:00Z", "2023-11-20T13:00:00Z"])
 
     async def test_after_an_administrator_ends_the_link_visitors_can_only_cancel(self):
         await self.new_page()

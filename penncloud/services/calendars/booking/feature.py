@@ -121,22 +121,21 @@ class BookingFeature(Feature):
         visits = [each async for each in self.bookings.coming(action.name)]
         if not visits:
             return
-        owner = account_name(action.name)
         if action.new_owner:
             text = trn(
                 "{count} booking with {owner} stays, but its visitor can no longer change it.",
                 "{count} bookings with {owner} stay, but their visitors can no longer change them.",
                 len(visits),
-                owner=owner,
+                owner=account_name(action.name),
             )
         else:
             text = trn(
                 "{count} booking with {owner} stays. Its visitor can cancel it, but not reschedule it.",
                 "{count} bookings with {owner} stay. Their visitors can cancel, but not reschedule.",
                 len(visits),
-                owner=owner,
+                owner=account_name(action.name),
             )
-        yield Consequence("loss", "booking", owner, text)
+        yield Consequence("loss", "booking", account_name(action.name), text)
 
     def inheritance(self) -> Inheritance:
         return Inheritance(given=(trc("data of a deleted account", "booking pages"),))

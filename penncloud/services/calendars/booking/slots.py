@@ -103,7 +103,7 @@ class Slots:
             busy += await self._busy_room(page, claims, span, wish.uid)
         for address in wish.others:
             found = await self._scheduling.availability.busy(
-                name_of(page.host), address, *span, zone, without_uid=wish.uid
+                name_of(page.host), address, *span, zone, without_uid=wish.uid, with_open_mail=False
             )
             busy += [Taken(each.start_s, each.end_s) for each in found or ()]
         starts = [each.start_s for each in booked if each.item.uid.startswith(uid_prefix(page))]
@@ -185,7 +185,9 @@ class Slots:
         ]
         views = await subjects.busy_calendars(page, subject, owned)
         addresses, known = self._scheduling.addresses.personal(page.owner), {page.owner: own}
-        events = personal_busy_events(views, *span, zone, addresses, bookings=subjects)
+        events = personal_busy_events(
+            views, *span, zone, addresses, bookings=subjects, with_open_mail=False
+        )
         async for view, each, _ in events:
             if view.owner not in known:
                 known[view.owner] = await subjects.pages_of(view.owner)

@@ -45,11 +45,13 @@ class Availability:
         *,
         without_uid: str = "",
         with_time_off: bool = False,
+        with_open_mail: bool = True,
     ) -> list[Busy] | None:
         """Return the busy times at an address, or None unless it is that of one user or of a room.
 
         `zone` applies to whole days if the person has chosen none. Raises TooManyRepetitions.
         with_time_off: adds the `time_off` of another user whose profile has a zone.
+        with_open_mail: see `personal_busy_events`.
         """
         address = comparable(address)
         route = await self._addresses.route(address, user)
@@ -68,7 +70,13 @@ class Availability:
         else:
             return None
         events = personal_busy_events(
-            views, start_s, end_s, zone, [*own, address], bookings=self._bookings()
+            views,
+            start_s,
+            end_s,
+            zone,
+            [*own, address],
+            bookings=self._bookings(),
+            with_open_mail=with_open_mail,
         )
         found = [(each, kind) async for _, each, kind in events if each.item.uid != without_uid]
         return off + merged_times(found, start_s, end_s)
