@@ -1,4 +1,4 @@
-"""What calendars need to know about the events that visitors have booked. `booking` has the answers."""
+"""Hides the visitors of bookings at public links, and declares the interface that invitations use for them."""
 
 from __future__ import annotations
 

@@ -15,6 +15,7 @@ from penncloud.services.calendars.cells import CALENDAR_ROWS
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.fields import EventFields
 from penncloud.services.cooperation import CalendarReceiver
+from penncloud.services.identity.profiles import Photo, ProfileChange
 from tests.services.calendars.case import component, ics
 from tests.web.calendars.booking_case import NINE, SETTINGS, TEN, BookingCase
 
@@ -234,6 +235,16 @@ class VisitorTests(BookingCase):
         self.assertEqual(await self.mails(), [])
         self.assertIn("Your booking is confirmed.", page)
         self.assertNotIn("The invitation goes to", page)
+
+    async def test_the_photo_of_the_host_needs_the_open_link(self):
+        await self.cloud.people.change("ada", ProfileChange(photo=Photo(b"small", b"large")))
+        source = re.search(r'src="(\?photo=[^"]+)"', (await self.visitor.get(self.path)).text)[1]
+        self.assertEqual((await self.visitor.get(self.path + source)).body, b"large")
+        link = f"/booking-pages/{self.page['key']}/link"
+        await self.api.call("PATCH", link, {"password": "Wind"})
+        self.assertIn("This link is protected.", (await self.visitor.get(self.path + source)).text)
+        await self.api.call("DELETE", link)
+        self.assertEqual(await self.status(self.path + source), 404)
 
     async def test_the_answer_is_required_and_reaches_the_owner(self):
         await self.new_page(question="Which class?")

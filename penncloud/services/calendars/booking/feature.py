@@ -79,7 +79,7 @@ class BookingFeature(Feature):
         await self._review_bookings(user)
 
     async def _review_bookings(self, user: str) -> None:
-        """Let the job tell visitors that their host is disabled or back, unless that is undone at once."""
+        """Schedule the job that tells visitors when their host is disabled or enabled again."""
         if await CALENDAR_ROWS.open(self._table, user).has_any(BOOKINGS):
             await self._common.jobs.expect_change(MAINTENANCE, user)
 

@@ -54,7 +54,7 @@ class SlotTaken(PennCloudError):
 
 
 class Wish(NamedTuple):
-    """What a slot has to allow. By default, that is a new booking of the page's length.
+    """The requirements for a slot. The default is a new booking of the page's length.
 
     uid: that of the booking's own event, which blocks nothing.
     others: the addresses of further attendees and rooms that have to be free.

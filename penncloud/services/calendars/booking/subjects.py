@@ -32,7 +32,7 @@ from penncloud.services.identity.groups import find_group
 
 @frozen
 class Subject:
-    """What visitors book at a page. `room` is also set if a person or group needs one."""
+    """The person, group or instrument of a page. `room` is also set if a person or group needs one."""
 
     kind: Literal["person", "group", "instrument"]
     room: Room | None
