@@ -42,7 +42,8 @@ class TypedArgumentsTests(CommandCase):
 
     def test_an_address_in_another_domain_is_not_a_user(self):
         self.command("group", "create", "board")
-        for command in "user disable", "group add board grace", "group remove board":
+        adding = "group add --url https://cloud.example board grace"  # Guests are turned off.
+        for command in "user disable", adding, "group remove board":
             problem = self.problem(*command.split(), "ada@c.test", f"--config={self.config}")
             self.assertIn("ada@c.test", problem)
         self.assertNotIn("disabled", self.command("user", "list"))

@@ -16,8 +16,8 @@ SHORT_RUNS = {
     12: 15,  # replies to the post of a list
     28: 31,
     93: 15,  # makes a meeting private whose attendee shares their calendar
-    1004: 20,  # has a guest in the group's channel
-    1012: 30,  # gives meeting notes to the guest, and takes them back
+    1004: 26,  # has a guest in the group's channel
+    1007: 26,  # gives meeting notes to the guest, and takes them back
 }
 _FURTHER_SEEDS = (*range(100, 200 if IS_LONG else 105), *range(1000, 1050 if IS_LONG else 1005))
 _FURTHER_STEPS = 40

@@ -179,7 +179,7 @@ class SwitchTests(PartsCase):
         self.switch_off(*PART_NAMES)
         page = self.page(ADMIN, "/admin/groups/lab").body
         kept = re.findall(r'type="hidden" name="(\w+)" value="on"', page)
-        self.assertEqual(kept, ["channel", "calendar"])
+        self.assertEqual(kept, ["channel", "calendar", "address_book"])
 
 
 class ClosedTests(PartsCase):

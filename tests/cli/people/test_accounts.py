@@ -166,6 +166,7 @@ class GroupSettingsTests(CommandCase):
         self.assertEqual(
             self.run_command("group", "show", "lab"),
             "description: Lab\nmembers: ada\nreaders: -\nmanagers: ada\noutside: -\nfolder: yes\n"
-            "mailbox: no\nchannel: no\ncalendar: no\nmembers-only: yes\nlist: no\nquota: 1.5 GB\nused: 0 B\n",
+            "mailbox: no\nchannel: no\ncalendar: no\naddress-book: no\nmembers-only: yes\n"
+            "list: no\nquota: 1.5 GB\nused: 0 B\n",
         )
         self.assertRaises(ConfigurationError, self.run_command, "group", "set", "lab")

@@ -7,7 +7,7 @@ from tests.rights.rows.documents import ADDRESS
 from tests.visibility.features.calendars import calendar_of
 from tests.visibility.features.contacts import add_to
 from tests.visibility.features.documents import read_in_editor, type_marker
-from tests.visibility.model import GUEST, VISITOR, MeetingNotes, Task
+from tests.visibility.model import GUEST, VISITOR, Contact, MeetingNotes, Task
 from tests.visibility.observers import View
 from tests.visibility.world import ARCHIVED_LIST, LIST, TEAM, require
 
@@ -56,6 +56,7 @@ def add_group_contact(world):
 
 
 def switch_address_book(world):
+    require(any(each.owner == TEAM for each in world.model.all(Contact)))
     off = world.model.people.without_address_book
     world.admin.do(f"PATCH /api/v1/groups/{TEAM}", {"address_book": TEAM in off})
     off ^= {TEAM}
