@@ -107,8 +107,9 @@ class HoursFormTests(BookingCase):
         )
         path = f"{FORM}?key={self.page['key']}"
         opened = await self.fields(path)
-        changes = {"hours": WEDNESDAYS, "dates": ["2023-12-06"]}
-        await self.api.call("PATCH", f"/booking-pages/{self.page['key']}", changes)
+        changes = {"start-0": "", "end-0": "", "start-2": "09:00", "end-2": "11:00"}
+        changes |= {"date-dates": "2023-12-06", "start-dates": "", "end-dates": ""}
+        await self.submit(changes, path)
         self.assertEqual((await self.browser.post(path, opened)).status, 303)
         self.assertEqual(await self.stored(), (WEDNESDAYS, ["2023-12-06"]))
 
