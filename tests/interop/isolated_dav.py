@@ -11,6 +11,7 @@ import re
 import subprocess
 import sys
 import tarfile
+from functools import partial
 from pathlib import Path
 from urllib.parse import urlencode, urljoin
 from urllib.request import HTTPCookieProcessor, ProxyHandler, build_opener
@@ -139,6 +140,21 @@ def _exchange_tasks(url, use_app):
     return {"task in app": in_app, "tasks in pages": in_pages}
 
 
+def _exchange_cards(url, edit_in_app):
+    """Move two cards, and edit them in the app. Return the last two columns after each edit."""
+    board, shown = "api/v1/calendars/default/board", []
+    for name in ("Upper", "Lower"):
+        task = event(name, f"SUMMARY:{name}").replace(b"VEVENT", b"VTODO").replace(b"DTEND", b"DUE")
+        send(url, "PUT", f"calendars/{USERS[0]}/default/{name}.ics", task)
+        headers = {"Content-Type": "application/json"}
+        send(url, "POST", f"{board}/cards/{name}.ics/move", b'{"column": "doing"}', **headers)
+    for fields in ({"title": "Edited"}, {"isCompleted": True}, {"isCompleted": False}):
+        edit_in_app("Upper", fields)
+        columns = json.loads(send(url, "GET", board))["columns"][1:]
+        shown.append([[card["title"] for card in each["cards"]] for each in columns])
+    return shown
+
+
 def thunderbird(home, url):
     """Return what Thunderbird has found, and the titles and names on the server after its changes."""
     events, cards = f"calendars/{USERS[0]}/default/", f"addressbooks/{USERS[0]}/default/"
@@ -164,6 +180,8 @@ def thunderbird(home, url):
             script = f"{actions}\nreturn {function}(...arguments);"
             found |= program.run(script, url, f"{USERS[0]}@lab.test", PASSWORD)
         found |= _exchange_tasks(url, lambda: program.run(f"{actions}\nreturn useTasks();"))
+        edit_card = partial(program.run, f"{actions}\nreturn editCard(...arguments);")
+        found["board"] = _exchange_cards(url, edit_card)
     for path, protocol, report, data, line in (
         (events, "caldav", "calendar-query", "calendar-data", "SUMMARY"),
         (cards, "carddav", "addressbook-query", "address-data", "FN"),

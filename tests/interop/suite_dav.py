@@ -70,7 +70,20 @@ class DavTests(SynchronousTestCase):
                     ["1", "Changed", "1", "09:00"],
                     ["2", "Grandchild", "9", "11:45"],
                 ],
-                "SUMMARY": ["Changed", "Grandchild", "Grüße\\, Köln", "Renamed", "Task"],
+                "board": [
+                    [["Edited", "Lower"], []],
+                    [["Lower"], ["Edited"]],
+                    [["Edited", "Lower"], []],
+                ],
+                "SUMMARY": [
+                    "Changed",
+                    "Edited",
+                    "Grandchild",
+                    "Grüße\\, Köln",
+                    "Lower",
+                    "Renamed",
+                    "Task",
+                ],
                 "books": [
                     ["Contacts", False, ["Gone", "Old"]],
                     ["People at lab.test", True, ["ada", "admin", "alan", "grace"]],

@@ -1,6 +1,6 @@
 // What a user of Thunderbird does with calendars and contacts, through its own services.
 /* global Cc, Ci, ChromeUtils */
-/* exported useCalendars, useTasks, useAddressBooks */
+/* exported useCalendars, useTasks, editCard, useAddressBooks */
 
 const { cal } = ChromeUtils.importESModule("resource:///modules/calendar/calUtils.sys.mjs");
 const { CalAlarm } = ChromeUtils.importESModule("resource:///modules/CalAlarm.sys.mjs");
@@ -62,6 +62,17 @@ async function useTasks() {
   task.addAlarm(Object.assign(new CalAlarm(), { action: "DISPLAY", related: Ci.calIAlarm.ALARM_RELATED_END, offset: cal.createDuration("-PT15M") }));
   await calendar.addItem(task);
   return [parent.title, child.priority, child.getAlarms()[0].alarmDate.icalString];
+}
+
+/** Changes fields of a task, once Thunderbird has the version that is on a board. */
+async function editCard(uid, fields) {
+  const calendar = cal.manager.getCalendars().find((each) => each.type === "caldav");
+  calendar.refresh();
+  const task = await until(async () => {
+    const found = await calendar.getItem(uid);
+    return found?.getProperty("X-PENNCLOUD-COLUMN") && found;
+  });
+  await calendar.modifyItem(Object.assign(task.clone(), fields), task);
 }
 
 /** Finds the address books, and renames the contact "Old", deletes "Gone", and adds one. */

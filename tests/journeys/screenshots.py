@@ -89,6 +89,7 @@ class ManualPictures:
             ("search", "/search?q=Thursday", 560),
             ("home", "/", 570),
             ("tasks", "/tasks", 700),
+            ("board", "/tasks?list=lab~default&board=1", 600),
             ("files", "/files/", 760),
         ):
             self._open(path, height)

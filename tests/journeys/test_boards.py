@@ -95,7 +95,12 @@ class BoardJourney(CalendarCase):
         expect(titles(page, "To do")).to_have_text(["Rooms", "Budget"])
 
         x, y = middle(page.get_by_role("link", name="Budget"))
-        swipe = {"x": x, "y": y, "xDistance": -100, "gestureSourceType": "touch"}
-        session.send("Input.synthesizeScrollGesture", swipe)
-        self.assertGreater(page.locator(".board").evaluate("board => board.scrollLeft"), 0)
+        # On a slow machine, the finger would rest long enough to lift the card.
+        page.clock.pause_at(page.evaluate("Date.now() / 1000") + 60)
+        touch("touchStart", (x, y))
+        for step in range(1, 5):
+            touch("touchMove", (x - 25 * step, y))
+        touch("touchEnd")
+        page.clock.resume()
+        expect(page.locator(".board")).not_to_have_js_property("scrollLeft", 0)
         self.check_page(visitor)

@@ -6,7 +6,7 @@ from zipfile import ZipFile
 
 from playwright.sync_api import expect
 
-from tests.journeys.browser import intercept, wait_for
+from tests.journeys.browser import wait_for
 from tests.journeys.document_case import DocumentJourney, wait_for_state
 from tests.journeys.word_pages import word_file
 from tests.services.word.documents import paragraph
@@ -49,7 +49,7 @@ class SpellingTests(DocumentJourney):
         german = formatted("Haustürschlüssel Feler", '<w:lang w:val="de-DE"/>')
         code = formatted("printf", "<w:noProof/>")
         page = self.open_file(
-            visitor, paragraph("We recieve Okonkwo. "), paragraph(german), paragraph(code)
+            visitor, paragraph("We recieve Okonkwo."), paragraph(german), paragraph(code)
         )
         wait_for_marks(page, "recieve", "Okonkwo", "Feler")
         loaded = re.findall(r"dictionaries/(.*?)/words", "\n".join(requested))
@@ -64,7 +64,7 @@ class SpellingTests(DocumentJourney):
         expect(page.get_by_role("button", name="receive", exact=True)).to_be_focused()
         page.keyboard.press("Enter")
         page.keyboard.press("End")
-        page.keyboard.type("Teh unfinis")
+        page.keyboard.type(" Teh unfinis")
         wait_for_marks(page, "Okonkwo", "Teh")
         page.keyboard.press("Home")
         wait_for_marks(page, "Okonkwo", "Teh", "unfinis")
@@ -88,7 +88,7 @@ class SpellingTests(DocumentJourney):
     @second_tier
     def test_it_recovers_from_a_failed_download_and_can_be_turned_off(self):
         visitor = self.new_user("sue.spelling")
-        intercept(visitor.context, "**/words.txt", lambda route, _: route.abort(), times=1)
+        visitor.context.route("**/words.txt", lambda route: route.abort(), times=1)
         with visitor.ignoring("words.txt", "ERR_FAILED"):
             page = self.open_file(visitor, paragraph("We recieve it."))
             expect(page.get_by_text("The spell check could not be loaded.")).to_be_visible()

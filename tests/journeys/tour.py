@@ -48,7 +48,8 @@ AREAS: Final = {
     "mail": [
         *_pages("/mail", "inbox inbox/6 junk/1 trash @office search?q=the compose"),
         *_pages(
-            "/mail", "accounts accounts/skipped delegates settings settings/filter starred label-research"
+            "/mail",
+            "accounts accounts/skipped delegates settings settings/filter starred label-research",
         ),
         *_pages(
             "/mail", "settings?section=labels settings?section=filters settings?section=vacation"

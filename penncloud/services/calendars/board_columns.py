@@ -20,7 +20,6 @@ from penncloud.services.calendars.ical.components import clean_text
 from penncloud.services.calendars.view import BOARD_COLUMNS, CalendarView
 from penncloud.services.collections.collections import BadCollection
 from penncloud.services.collections.store import Collections
-from penncloud.services.identity.rows import is_guest
 
 MAX_COLUMNS: Final = 20
 MAX_NAME_CHARS: Final = 60
@@ -118,8 +117,8 @@ class BoardColumns:
     async def _change(
         self, view: CalendarView[Edit], change: Callable[[list[Column]], None]
     ) -> None:
-        if is_guest(view.user):
-            raise NotAllowed(tr("guests cannot change boards"))
+        if not view.shows_tasks:
+            raise NotAllowed(tr("guests cannot change boards outside their groups"))
         collection = await view.refresh()
         columns = columns_of(view)
         change(columns)

@@ -29,8 +29,7 @@ class BoardRoutes(Pages):
             (_COLUMNS, self.add_column),
             (_COLUMNS + "/<column>", self.change_column),
         ):
-            is_for_guests = handler == self.move_card
-            app.route(path, methods=["POST"], errors=ERRORS, guests=is_for_guests)(handler)
+            app.route(path, methods=["POST"], errors=ERRORS, guests=True)(handler)
 
     async def move_card(self, request: WebRequest, key: str, name: str) -> bytes:
         view, form = await self._open(request, key), request.form()

@@ -10,7 +10,8 @@ import { PersonalDictionary } from "./personal-dictionary.js";
 
 /** @typedef {import("./marks.js").Mark} Mark */
 
-const FINGER_PX = 16;
+// The menu opens this far below the pointer, so that the word stays visible.
+const BELOW_PX = 12;
 /** @type {Drafts<boolean>} */
 const isOff = new Drafts("word-spelling-off");
 
@@ -95,7 +96,7 @@ export class Spelling {
         return;
       }
       event.preventDefault();
-      const box = press ? new DOMRect(event.clientX, event.clientY) : selectionBox();
+      const box = press ? new DOMRect(event.clientX, event.clientY, 0, BELOW_PX) : selectionBox();
       const show = () => setTimeout(() => this.#showSuggestions(mark, box));
       if (press?.isDown) {
         addEventListener("pointerup", show, { ...options, once: true }); // The release would close the menu.
@@ -107,7 +108,7 @@ export class Spelling {
     scroller.addEventListener("click", ({ clientX, clientY }) => {
       const mark = press?.isTouch && !press.closesMenu && this.#marks.atPoint(clientX, clientY);
       if (mark) {
-        this.#showSuggestions(mark, new DOMRect(clientX, clientY, 0, FINGER_PX));
+        this.#showSuggestions(mark, new DOMRect(clientX, clientY, 0, BELOW_PX));
       }
     }, { signal });
   }
