@@ -1,4 +1,4 @@
-"""Hides the visitors of bookings at public links, and declares the interface that invitations use for them."""
+"""Hides the visitors of bookings at public links, and declares how invitations look them up."""
 
 from __future__ import annotations
 
