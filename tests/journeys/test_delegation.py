@@ -32,7 +32,6 @@ class DelegationJourney(MailCase):
         page.get_by_role("button", name="Assign", exact=True).click()
         expect(page.locator(".conversation")).to_contain_text("@dagfinn")
         self.check_page(delegate)
-        # SHOT page "message"
         page.get_by_role("link", name="Reply", exact=True).click()
         form = self.reply_form(page)
         expect(form.get_by_label("From", exact=True)).to_have_value("ortrud@penncloud")
@@ -40,7 +39,6 @@ class DelegationJourney(MailCase):
         settings.reload()
         expect(settings.get_by_role("main")).to_contain_text("dagfinn read:")
         self.check_page(owner)
-        # SHOT settings "delegates"
         page.goto(self.origin(delegate) + "/mail/@ortrud")
         with delegate.ignoring("404"):
             settings.get_by_role("button", name="End access").click()
