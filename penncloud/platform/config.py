@@ -36,6 +36,7 @@ _NAME_KEYS: Final = frozenset(
 # The values of `disabled_parts`. A test compares them with the declarations of the features.
 PART_NAMES: Final = (
     "chat",
+    "calls",
     "calendars",
     "contacts",
     "forms",

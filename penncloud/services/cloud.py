@@ -17,6 +17,7 @@ from penncloud.services.base.feature import BaseFeature
 from penncloud.services.base.records import RowKind
 from penncloud.services.calendars.booking.feature import BookingFeature
 from penncloud.services.calendars.feature import CalendarsFeature
+from penncloud.services.calls.feature import CallsFeature
 from penncloud.services.chat.feature import ChatFeature
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.contacts.feature import ContactsFeature
@@ -52,6 +53,7 @@ FEATURES: Final = (
     OtherAccountsFeature,
     MailProvidersFeature,
     ChatFeature,
+    CallsFeature,
     CalendarsFeature,
     BookingFeature,
     ContactsFeature,

@@ -17,6 +17,7 @@ from penncloud.services.base.records import Identity
 from penncloud.services.formats.addresses import NamedAddress
 from penncloud.services.formats.tables.sources import TableFile
 from penncloud.services.identity.accounts import Account
+from penncloud.services.identity.group_changes import AccessStamp
 from penncloud.services.identity.rows import Group
 
 
@@ -282,6 +283,23 @@ class SheetWriter(Protocol):
 
     async def put(self, user: str, link: str, rows: SheetRows) -> None:
         """Replace the rows with the same keys, and append the others. This can be repeated."""
+
+
+class CallChannel(NamedTuple):
+    """The channel of a call. A direct conversation has `people` instead of a `name`."""
+
+    id: str
+    name: str
+    group: str
+    people: tuple[str, ...]
+
+
+class CallChannels(Protocol):
+    async def open(self, user: str, channel_id: str) -> CallChannel | None:
+        """Return a channel in which the user can write, or None."""
+
+    async def stamp(self, channel: CallChannel) -> AccessStamp:
+        """Return a stamp that changes whenever somebody may have lost access to a channel."""
 
 
 class BadPoll(PennCloudError):

@@ -34,6 +34,10 @@ _FLAGS: Final = [
     "--disable-background-networking",
     "--disable-component-update",
     "--disable-sync",
+    # For calls: a camera with a moving picture, a microphone that beeps, and a machine without a network.
+    "--use-fake-device-for-media-stream",
+    "--use-fake-ui-for-media-stream",
+    "--allow-loopback-in-peer-connection",
     # Reusing a frame for its next page saves a tenth of the time. This replaces Playwright's own list.
     "--enable-features=CDPScreenshotNew,RenderDocument:level/crashed-frame",
 ]

@@ -26,6 +26,7 @@ from penncloud.services.base.text_index.query import SearchQuery
 from penncloud.services.chat.administration import ChannelAdministration
 from penncloud.services.chat.authorship import Authorship, as_json
 from penncloud.services.chat.channels.access_rules import ACCESS_RULES
+from penncloud.services.chat.channels.calls import ChannelsForCalls
 from penncloud.services.chat.channels.channels import Channels
 from penncloud.services.chat.channels.lists import LIST_ROWS, Lists
 from penncloud.services.chat.channels.membership import set_following
@@ -169,7 +170,11 @@ class ChatFeature(Feature):
         return self._trash
 
     def offers(self) -> Sequence[object]:
-        return ChannelAudiences(self._table, self.channels), AttachmentFinder(self._common)
+        return (
+            ChannelAudiences(self._table, self.channels),
+            AttachmentFinder(self._common),
+            ChannelsForCalls(self._table),
+        )
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
         return {

@@ -22,6 +22,7 @@ from tests.rights.rows import (
     mail,
     mail_merge,
     polls,
+    pdf,
     public,
     trash,
     word,
@@ -53,6 +54,7 @@ FEATURES = (
     applications,
     booking,
     word,
+    pdf,
 )
 SECTIONS = [section for feature in FEATURES for section in feature.SECTIONS]
 THINGS = list(dict.fromkeys(thing for section in SECTIONS for thing in section.things))

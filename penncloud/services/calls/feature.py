@@ -1,0 +1,41 @@
+"""Declares calls."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from penncloud.platform.i18n import tr
+from penncloud.services.base.declarations import Feature
+from penncloud.services.base.jobs.queue import Handler, JobKind
+from penncloud.services.base.parts import Part
+from penncloud.services.calls.relays import Relays
+from penncloud.services.calls.rooms import Rooms
+from penncloud.services.calls.rows import CALL_ROWS, EXPIRY
+from penncloud.services.calls.signaling import Calls
+from penncloud.services.common import Common
+
+
+class CallsFeature(Feature):
+    """Audio and video calls in channels, direct conversations and events."""
+
+    name = "calls"
+    parts = (
+        Part(
+            name,
+            tr("Calls"),
+            tr("Nobody can start or join a call, and the relay stops."),
+            paths=("/call/",),
+        ),
+    )
+    needs = ("chat",)
+    rows = (CALL_ROWS,)
+    has_pages = True
+
+    def __init__(self, common: Common) -> None:
+        super().__init__(common.table)
+        self.rooms = Rooms(common)
+        self.calls = Calls(common)
+        self.relays = Relays(common)
+
+    def jobs(self) -> Mapping[JobKind, Handler | None]:
+        return {EXPIRY: self.calls.expire}

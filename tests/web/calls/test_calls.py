@@ -1,0 +1,118 @@
+"""Joining a call, exchanging signals, leases and the lobby."""
+
+from urllib.parse import urlsplit
+
+from twisted.internet.defer import Deferred
+
+from penncloud.services.calls.roster import LEASE_S, MAX_PEERS, MEMORY_S
+from penncloud.services.calls.rows import CALL_ROWS
+from tests.harness.jobs import run_due_jobs
+from tests.web.calls.peers import Window
+from tests.web.files.case import HTML
+from tests.web.team_case import TeamCase
+
+
+class CallCase(TeamCase):
+    async def window(self, name, secret=""):
+        return await Window.open(await self.pages(name), self.url, secret or name)
+
+    async def joined(self, name, secret=""):
+        window = await self.window(name, secret)
+        await window.sync()
+        return window
+
+
+class ChannelTests(CallCase):
+    async def setUp(self):
+        await super().setUp()
+        await self.cloud.groups.update("lab", has_channel=True)
+        channel = await self.api("ann").call("GET", "/chat/channels/lab")
+        self.room = f"c-{channel['id']}"
+        self.url = f"/call/{self.room}"
+
+    async def test_only_the_window_of_a_call_may_use_the_camera(self):
+        ann = await self.pages("ann")
+        for url, policy in ((self.url, "camera=(self)"), ("/chat", "camera=()")):
+            self.assertIn(policy, (await ann.get(url, **HTML)).header("permissions-policy"))
+
+    async def test_a_waiting_request_gets_the_latest_signal_once_and_only_its_own(self):
+        ann, bob, rita = [await self.joined(each) for each in ("ann", "bob", "rita")]
+        cursor = (await bob.sync())["cursor"]
+        waiting = Deferred.fromCoroutine(bob.sync(cursor=cursor))
+        await ann.post("signal", to=bob.id, text="offer")
+        self.assertEqual((await waiting)["signals"][ann.id]["text"], "offer")
+        for text in ("first candidate", "both candidates"):
+            await ann.post("signal", to=bob.id, text=text)
+        self.assertEqual((await bob.sync())["signals"][ann.id]["text"], "both candidates")
+        self.assertEqual([(await x.sync())["signals"] for x in (bob, rita)], [{}, {}])
+
+    async def test_a_removed_member_is_out_at_once(self):
+        ann, bob = await self.joined("ann"), await self.joined("bob")
+        await self.cloud.groups.update("lab", members=["ann", "rita"])
+        self.assertEqual((await bob.post("signal", to=ann.id, text="offer"))[0], 404)
+        self.assertEqual((await bob.post("sync"))[0], 404)
+        self.assertEqual(await ann.labels(), [])
+
+    async def test_a_silent_peer_drops_out_and_can_return_but_one_that_has_left_cannot(self):
+        ann, bob = await self.joined("ann"), await self.joined("bob")
+        self.now += LEASE_S
+        self.assertEqual(await ann.labels(), [])
+        await bob.sync()
+        self.assertEqual(await ann.labels(), ["bob"])
+        await bob.post("leave")
+        self.assertEqual((await bob.post("sync"))[0], 410)
+        self.assertEqual(await ann.labels(), [])
+
+    async def test_nothing_stays_of_an_ended_call(self):
+        ann, bob = await self.joined("ann"), await self.joined("bob")
+        await ann.post("signal", to=bob.id, text="192.0.2.1")
+        for seconds in (LEASE_S + 1, MEMORY_S):
+            self.now += seconds
+            await run_due_jobs(self.cloud.jobs, self.table, self.cloud.environment)
+        self.assertFalse(await CALL_ROWS.open(self.table, self.room).has_any())
+
+    async def test_a_full_call_refuses_the_next_person(self):
+        for number in range(MAX_PEERS):
+            await self.joined("ann", f"device {number}")
+        status, body = await (await self.window("bob")).post("sync")
+        self.assertEqual((status, body["error"]), (409, "A call can have up to 12 people."))
+
+
+class LobbyTests(CallCase):
+    async def setUp(self):
+        await super().setUp()
+        self.url = urlsplit((await self.script("ann", "/call/rooms"))[1]["url"]).path
+        self.ann = await self.joined("ann")
+        self.vera = await self.visitor("Vera")
+
+    async def visitor(self, name):
+        window = await Window.open(self.frontend.browser(), self.url, name)
+        await window.sync(name=name)
+        return window
+
+    async def test_a_waiting_visitor_learns_nothing_and_reaches_nobody(self):
+        await self.ann.post("signal", to=self.vera.id, text="offer")
+        view = await self.vera.sync(name="Vera")
+        self.assertEqual((view["peers"], view["signals"], view["relays"]), ([], {}, []))
+        self.assertEqual((await self.vera.post("signal", to=self.ann.id, text="offer"))[0], 410)
+        self.assertEqual((await self.vera.post("decide", peer=self.vera.id, admits=True))[0], 403)
+
+    async def test_users_admit_and_remove_visitors_but_no_users(self):
+        bob, walter = await self.joined("bob"), await self.visitor("Walter")
+        await self.ann.post("decide", peer=self.vera.id, admits=True)
+        self.assertEqual(await self.vera.labels(name="Vera"), ["ann", "bob"])
+        self.assertEqual((await self.vera.post("decide", peer=walter.id, admits=True))[0], 403)
+        self.assertEqual((await self.ann.post("decide", peer=bob.id, admits=False))[0], 403)
+        await bob.post("decide", peer=self.vera.id, admits=False)
+        self.assertEqual((await self.vera.post("sync", name="Vera"))[0], 410)
+
+    async def test_visitors_return_to_the_lobby_some_time_after_the_last_user(self):
+        await self.ann.post("decide", peer=self.vera.id, admits=True)
+        await self.ann.post("leave")
+        for is_waiting in (False, True):
+            self.now += MEMORY_S * 0.6
+            self.assertEqual((await self.vera.sync(name="Vera"))["is_waiting"], is_waiting)
+
+    async def test_a_made_up_link_has_no_room(self):
+        for url in (self.url[:-1], f"{self.url}x", "/call/m-", "/call/%C3%A9"):
+            self.assertEqual((await self.frontend.browser().get(url, **HTML)).status, 404)
