@@ -58,16 +58,17 @@ class WordWritingTests(WordJourney):
         self.assertEqual(len(self.stored(bob)("w:ins")), 3)
 
     @second_tier
-    def test_an_insertion_in_a_footnote_is_split_too(self):
+    def test_moved_text_in_a_footnote_is_split_too(self):
         bob = self.new_user("wordnoteauthor")
-        content = word_file(paragraph("Pay", FOOTNOTE), footnote=paragraph(tracked("Soon")))
+        note = paragraph(tracked("Soon", kind="moveTo"))
+        content = word_file(paragraph("Pay", FOOTNOTE), footnote=note)
         page = self.open_file(bob, content)
         page.get_by_text("Soon").click()
         press(page, "End", "ArrowLeft")
         page.keyboard.type("12")
 
         find = self.stored(bob, "footnotes")
-        self.assertEqual(texts_of(find("w:ins")), ["Soo", "n"])
+        self.assertEqual(texts_of(find("w:moveTo")), ["Soo", "n"])
         self.assertEqual(texts_of(find("w:footnote[@w:id='1']")), ["Soo12n"])
 
     def test_the_prompts_of_empty_fields_are_shown_and_kept(self):
@@ -119,6 +120,11 @@ class WordWritingTests(WordJourney):
 
         find = self.stored(ann)
         self.assertEqual(texts_of(find("w:sdt//w:hyperlink//w:t")), ["Aim", "1"])
+        self.assertEqual(
+            [values(each) for each in find("w:sdt//w:tabs/w:tab")],
+            [{"val": "right", "leader": "dot", "pos": "9360"}],
+        )
+        self.assertEqual(values(find("w:bidiVisual")[0]), {"val": "0"})
         self.assertEqual([values(x)["w"] for x in find("w:tblCellMar/*")], ["108", "108"])
         self.assertEqual([len(row.findall("w:tc", PREFIXES)) for row in find("w:tr")], [4, 3, 3])
         self.assertEqual(values(find("w:tcPr/w:shd")[0])["fill"], "FFF2CC")

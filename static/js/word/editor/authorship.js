@@ -3,6 +3,7 @@
 // The library puts an untracked addition into the insertion around it, which saves it under that author's name. For a tracked
 // addition, it splits the insertion. So additions near an insertion are tracked, and accepted at once.
 
+import { newId } from "../../core/ids.js";
 import { attributeOf, childrenOf, nodeFinder, replacingRoot } from "./xml-tree.js";
 
 /**
@@ -18,7 +19,7 @@ const PASTES = new Set(["insertFragment", "pasteTableRows"]);
 // What counts as a character besides text, as in services/word/authorship.py.
 const SIGNS = new Set(["tab", "br", "drawing", "footnoteReference", "endnoteReference"]);
 // No file has this author.
-const revision = { author: `Pending ${Math.random()}` };
+const revision = { author: `Pending ${newId()}` };
 
 // An element without children marks a paragraph or a row.
 const trackedTextsIn = nodeFinder((node) => TRACKED_TEXTS.has(node.localName ?? "") && Boolean(node.children?.length));
@@ -57,6 +58,18 @@ function joined(first, second) {
   return { ...first, children: [...childrenOf(first, "rPr"), { ...text, children: [value] }] };
 }
 
+/** Split moved text around the pending additions. The library splits only ordinary insertions. @param {XmlNode} node @returns {XmlNode[]} */
+function withPendingOutside(node) {
+  const { children = [] } = node;
+  const index = INSERTIONS.has(node.localName ?? "") ? children.findIndex(isPending) : -1;
+  if (index < 0) {
+    return [node];
+  }
+  const before = { ...node, children: children.slice(0, index) };
+  const after = { ...node, id: `${children[index].id}:${newId()}`, children: children.slice(index + 1) };
+  return [before, children[index], ...withPendingOutside(after)].filter((each) => each.children?.length);
+}
+
 /** Return a tree in which the pending additions are accepted. Typed letters would otherwise have a run each. @param {XmlNode} node @returns {XmlNode} */
 function accepted(node) {
   if (!pendingIn(node).length) {
@@ -64,7 +77,7 @@ function accepted(node) {
   }
   /** @type {XmlNode[]} */
   const children = [];
-  for (const child of node.children ?? []) {
+  for (const child of (node.children ?? []).flatMap(withPendingOutside)) {
     if (isPending(child)) {
       for (const each of child.children ?? []) {
         const run = joined(children.at(-1), each);

@@ -2,7 +2,6 @@
 
 import { createDocxEditor, initializeHarfBuzz, packagedFonts } from "../../../vendor/word/dist/libraries.mjs";
 import { region, tr } from "../../core/i18n.js";
-import { showNotice } from "../../core/notice.js";
 import { Spelling } from "../spelling/spelling.js";
 import { Authorship } from "./authorship.js";
 import { connectAutoformat } from "./autoformat.js";
@@ -18,6 +17,7 @@ import { connectPictures } from "./pictures.js";
 import { connectPrinting } from "./printing.js";
 import { Reflow } from "./reflow.js";
 import { connectRefusals } from "./refusals.js";
+import { writeTableOfContents } from "./table-of-contents.js";
 import { connectCellSplitting, insertTable } from "./tables.js";
 import { translate } from "./texts.js";
 import { Toolbar } from "./toolbar.js";
@@ -82,15 +82,6 @@ async function serialize(engine, isUrgent) {
   return new Uint8Array(await engine.save());
 }
 
-/** @param {Engine} engine */
-function insertContents(engine) {
-  if (engine.getOutline().length) {
-    engine.exec(COMMANDS.insertContents(""));
-  } else {
-    showNotice(tr("A table of contents lists the headings. First give some paragraphs a style such as “Heading 1”."));
-  }
-}
-
 /** Tell screen readers how to leave the text. @param {HTMLElement} element */
 function describeKeys(element) {
   partOf(element, ".docx-pages").setAttribute("aria-describedby", "word-keys");
@@ -153,8 +144,8 @@ export async function createEditor(element, { bytes, isReadOnly, onChange }) {
     picture: connectPictures(context),
     insertTable: () => reflow.onPaper(() => insertTable(engine, COMMANDS.insertTable(""))),
     splitCell: connectCellSplitting(context),
-    insertContents: () => reflow.onPaper(() => insertContents(engine)),
-    updateContents: () => reflow.onPaper(() => engine.exec(COMMANDS.updateContents(""))),
+    insertContents: () => reflow.onPaper(() => writeTableOfContents(engine, COMMANDS.insertContents(""))),
+    updateContents: () => reflow.onPaper(() => writeTableOfContents(engine, COMMANDS.updateContents(""))),
     pageSetup: connectPageSetup(context, () => engine.getZoomMode().type === "fit" && zoom("fit")),
     find: () => findBar.toggle(),
     zoom,

@@ -10,15 +10,17 @@ import { childrenOf, findNode, replacingRoot, withChildren } from "./xml-tree.js
 // As in Word's own tables. Not every file has the style from which those get them.
 const CELL_MARGIN_TWIPS = "108";
 
-/** Return the children of a table's properties, with cell margins. @param {XmlNode} properties */
-function withCellMargins({ id, children = [] }) {
+/** Return the children of a table's properties, with its direction and cell margins. @param {XmlNode} properties */
+function completed({ id, children = [] }) {
   // The library's element for the table's width has the right namespace and prefix, and the attributes of a margin.
   const [width] = childrenOf({ id, children }, "tblW");
   const attributes = width.attributes?.map((each) => ({ ...each, value: each.localName === "type" ? "dxa" : CELL_MARGIN_TWIPS }));
   const sides = ["left", "right"].map((localName) => ({ ...width, id: `${id}:${localName}`, localName, attributes }));
   const margins = { ...width, id: `${id}:margins`, localName: "tblCellMar", attributes: [], children: sides };
-  // The schema has them before `tblLook`, which is the last child.
-  return children.toSpliced(-1, 0, margins);
+  // Without it, LibreOffice mirrors a table whose first cell has right-to-left text.
+  const direction = { ...width, id: `${id}:direction`, localName: "bidiVisual", attributes: [{ ...attributes?.[0], localName: "val", value: "0" }] };
+  // The schema has the margins before `tblLook`, which is the last child.
+  return [direction, ...children.toSpliced(-1, 0, margins)];
 }
 
 /** Insert a table at the cursor. @param {import("./context.js").Engine} engine @param {object} command */
@@ -31,7 +33,7 @@ export function insertTable(engine, command) {
     }
     const part = surface.session.partFor(surface.storyScope());
     const [properties] = childrenOf(findNode(part.root, tableId), "tblPr");
-    const root = withChildren(part.root, properties.id, withCellMargins(properties));
+    const root = withChildren(part.root, properties.id, completed(properties));
     surface.applyAutomationOps(() => [], surface.storyScope(), [replacingRoot(part, root)]);
   });
 }
