@@ -3,7 +3,7 @@
 from tests.rights.rows.contacts import CARD
 from tests.rights.rows.dav import make
 from tests.visibility.world import TEAM
-from tests.web.test_group_guests import MEMBER, GroupCase
+from tests.web.group_case import MEMBER, GroupCase
 
 KEY = f"{TEAM}~default"
 API = f"/api/v1/contacts/books/{KEY}/contacts"

@@ -3,10 +3,6 @@
 import re
 from datetime import date
 
-from twisted.trial.unittest import SynchronousTestCase
-
-from penncloud.rpc.registration import COMPATIBILITY_FLOOR
-from penncloud.services.base.migrations import DataVersion
 from penncloud.services.formats.addresses import parse_address
 from penncloud.services.identity import groups
 from penncloud.services.joining.feature import JoiningFeature
@@ -15,29 +11,11 @@ from penncloud.services.mail.sharing.shared_mailboxes import NoSuchMailbox
 from tests.rights.rows.documents import ADDRESS
 from tests.rights.ways import begin
 from tests.visibility.model import GUEST
-from tests.visibility.world import LIST, TEAM, World
+from tests.visibility.world import LIST, TEAM
+from tests.web.group_case import MEMBER, GroupCase
 
-MEMBER = f"/api/v1/groups/{TEAM}/members"
 CALENDAR = f"{TEAM}~default"
 EVENT = {"title": "Board", "start": "2023-11-21T10:00:00", "end": "2023-11-21T11:00:00"}
-
-
-class GroupCase(SynchronousTestCase):
-    """`ann` manages the team, `bob` is a member, and `ken` is not."""
-
-    def setUp(self):
-        self.world = World(1)
-        self.cloud, self.wait = self.world.servers.cloud, self.world.servers.wait
-        self.admin, self.guest = self.world.admin, self.world.clients[GUEST]
-        self.ann, self.bob, self.ken = (self.world.clients[x] for x in ("ann", "bob", "ken"))
-        self.name = self.guest.login.user
-        self.admin.do(f"PUT {MEMBER}", {"members": ["ann", "bob"]})
-
-    def members(self):
-        return self.admin.do(f"GET /api/v1/groups/{TEAM}").json["members"]
-
-    def begin_upgrade(self):
-        self.wait(self.cloud.migrations.advance(DataVersion(*[COMPATIBILITY_FLOOR] * 3)))
 
 
 class AddingTests(GroupCase):

@@ -89,12 +89,12 @@ async def _stored_values(
     if access is not None:
         own = next((each for each in shown if each.channel.id == current), None)
         header = Header(
-            Title.of(access.channel, user, people),
-            access.is_member,
-            (own or await chat.lists.get(access)).level,
-            await chat.overview.member_count(access.channel),
-            access.channel.is_archived and await access.may_manage(),
-            bool(access.channel.group and await chat.channels.guests(access.channel)),
+            title=Title.of(access.channel, user, people),
+            is_member=access.is_member,
+            level=(own or await chat.lists.get(access)).level,
+            member_count=await chat.overview.member_count(access.channel),
+            may_unarchive=access.channel.is_archived and await access.may_manage(),
+            has_guests=bool(access.channel.group and await chat.channels.guests(access.channel)),
         )
     return {
         "sidebar": _sidebar_html(context, sidebar, current),
