@@ -201,8 +201,6 @@ EVENTS = [
         f"POST {PAGE}/move/$event etag=$etag&start=2023-11-16T10:00&end=2023-11-16T11:00", EDIT
     ),
     changes(f"POST {PAGE}/notes/$event", EDIT),
-    does(f"POST {PAGE}/notes-guests/$event withdraw=yes", EDIT, given=f"POST {PAGE}/notes/$event"),
-    does(f"(PUT|DELETE) {API}/events/$event/notes/guests", EDIT, given=f"POST {PAGE}/notes/$event"),
     sees(
         f'POST /chat/previews {{"links": ["({PAGE}/events/$event|/calendar/event?uid=$uid)"]}}',
         READ,
@@ -287,7 +285,13 @@ HOME = [
     changes(f"PUT /calendars/$me/$feed/new.ics {event('new')}", NOBODY),
 ]
 
+NOTES = [
+    does(f"POST {PAGE}/notes-guests/$event withdraw=yes", EDIT, given=f"POST {PAGE}/notes/$event"),
+    does(f"(PUT|DELETE) {API}/events/$event/notes/guests", EDIT, given=f"POST {PAGE}/notes/$event"),
+]
+
 SECTIONS = [
+    Section("notes", (OWN, SHARED, BUSY, GROUP), "calendars", NOTES),
     Section("news", (SHARED, GROUP), "calendars", NEWS),
     Section("assignments", [GROUP], "calendars", [is_notified("task", READ)]),
     Section("shares", [SHARED], "calendars", SHARES),
