@@ -301,6 +301,16 @@ class CallChannels(Protocol):
     async def stamp(self, channel: CallChannel) -> AccessStamp:
         """Return a stamp that changes whenever somebody may have lost access to a channel."""
 
+    async def post(self, user: str, channel_id: str, text: str, token: str) -> None:
+        """Post a message as a user, once for each token, unless the user can no longer write there."""
+
+
+class MeetingLinks(Protocol):
+    async def link_posted(
+        self, caller: str, callee: str, channel_id: str, *, url: str, sent: float
+    ) -> None:
+        """Ring the recipient of a direct message with a meeting link. `url` leads to the message."""
+
 
 class BadPoll(PennCloudError):
     """A poll is invalid. The message tells the user why."""

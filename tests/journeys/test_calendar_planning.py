@@ -205,7 +205,7 @@ class PlanningJourney(CalendarCase):
         expect(page.locator(".free-times .state")).to_have_text(["Free", "Busy"])
         page.get_by_role("group", name="when everyone is free").get_by_role("button").first.click()
         expect(page.locator(".free-times .state")).to_have_text(["Free", "Free"])
-        page.get_by_role("button", name="Add a video call").click()
+        page.get_by_role("button", name="Add a meeting link").click()
         page.get_by_role("button", name="Attach from Files").click()
         page.get_by_role("checkbox", name="agenda.txt").press("Enter")
         expect(page.get_by_role("link", name="agenda.txt")).to_be_visible()

@@ -61,3 +61,16 @@ class CallJourney(Journey):
             hosting.click("Remove")
             expect(visitor.page.get_by_text("You are no longer in this call.")).to_be_visible()
         self.assertEqual(hosting.received("frames"), [])
+
+    @second_tier
+    def test_it_rings_in_every_tab_until_one_answers(self):
+        caller, callee = self.new_user("callan"), self.new_user("callie", at_home=True)
+        other_tab = callee.context.new_page()
+        other_tab.goto(f"{self.origin(callee)}/files/")
+        caller.page.goto(f"{self.origin(caller)}/chat/with/callie")
+        CallWindow.open(caller, "Start a call").join()
+        expect(other_tab.get_by_role("alert")).to_contain_text("callan is calling")
+        answering = CallWindow.open(callee, "Answer the call")
+        expect(other_tab.locator(".ringing")).to_have_count(0)
+        answering.join()
+        answering.expect_media()

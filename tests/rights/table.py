@@ -42,7 +42,7 @@ VISITORS = ANYBODY - {DISABLED, REVOKED}  # The forms of an ended session are ou
 WITHOUT_LOGIN = frozenset({DISABLED, UNSCOPED, REVOKED, LINK, ANONYMOUS})
 
 PASSWORD_SCOPES = ("account", "files", "mail", "chat", "calendars", "contacts", "forms")
-PASSWORD_SCOPES += ("notifications", "push", "groups")
+PASSWORD_SCOPES += ("notifications", "push", "groups", "calls")
 SCOPES = (*PASSWORD_SCOPES, "forwarding", "tokens", "admin")
 
 READ, EDIT, MANAGE = "read", "edit", "manage"

@@ -75,13 +75,15 @@ _TIME: Final = re.compile(r"(\d{1,2})(?:[:.](\d\d)(?::00)?)?\s*(?:([ap])\.?m\.?)
 class Kind:
     """A category of notifications that users switch on and off. `is_mailed`: missed ones are emailed.
 
-    `part` hides the setting while a part of its feature is off.
+    `part` hides the setting while a part of its feature is off. `is_urgent`: it is pushed at once, even while
+    the user is active on another device.
     """
 
     name: str
     label: str
     is_mailed: bool = True
     part: str = ""
+    is_urgent: bool = False
 
 
 class Period(Stored, frozen=True, array_like=True):
@@ -336,6 +338,9 @@ class Notifications:
     def kinds(self) -> list[Kind]:
         return [kind for source in self.sources for kind in source.kinds]
 
+    def is_urgent(self, notification: Notification) -> bool:
+        return any(each.is_urgent for each in self.kinds if each.name == notification.kind)
+
     def subject_of(self, notification: Notification) -> str:
         """Return the `Source.subject_of` a notification from `news`."""
         source = next(each for each in self.sources if each.name == notification.source)
@@ -360,7 +365,8 @@ class Notifications:
         operations = column.if_missing(), cleared.if_unchanged(), column.put(stored), _COUNT.add(1)
         [count] = (await self._jobs.mutate(row, operations, FOLLOW_UP, user)).sums
         if has_push and level == "alert":
-            await self._jobs.report_change(PUSH, user)
+            request = self._jobs.schedule if self.is_urgent(stored) else self._jobs.report_change
+            await request(PUSH, user)
         if count > MAX_NOTIFICATIONS:
             await self._delete(user, "", _surplus)
 

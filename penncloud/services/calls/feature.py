@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.jobs.queue import Handler, JobKind
+from penncloud.services.base.notifications import Source
 from penncloud.services.base.parts import Part
 from penncloud.services.calls.relays import Relays
+from penncloud.services.calls.ringing import RINGING, Ringing
 from penncloud.services.calls.rooms import Rooms
 from penncloud.services.calls.rows import CALL_ROWS, EXPIRY
 from penncloud.services.calls.signaling import Calls
@@ -34,8 +36,15 @@ class CallsFeature(Feature):
     def __init__(self, common: Common) -> None:
         super().__init__(common.table)
         self.rooms = Rooms(common)
-        self.calls = Calls(common)
+        self._ringing = Ringing(common)
+        self.calls = Calls(common, self._ringing)
         self.relays = Relays(common)
 
+    def offers(self) -> Sequence[object]:
+        return (self._ringing,)
+
+    def notification_source(self) -> Source:
+        return self._ringing
+
     def jobs(self) -> Mapping[JobKind, Handler | None]:
-        return {EXPIRY: self.calls.expire}
+        return {EXPIRY: self.calls.expire, RINGING: self._ringing.settle}

@@ -20,6 +20,7 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.records import Row
 from penncloud.services.base.rights import NotAllowed
+from penncloud.services.calls.ringing import Ringing
 from penncloud.services.calls.rooms import Room
 from penncloud.services.calls.roster import (
     LEASE_S,
@@ -68,8 +69,9 @@ def peer_id(secret: str) -> str:
 class Calls:
     """The use cases of a call. The methods raise Unavailable."""
 
-    def __init__(self, common: Common) -> None:
+    def __init__(self, common: Common, ringing: Ringing) -> None:
         self._common = common
+        self._ringing = ringing
         self._now = common.environment.now
 
     async def people(self, room_name: str) -> list[Peer]:
@@ -79,7 +81,11 @@ class Calls:
     async def renew(self, room: Room, secret: str, media: Media, name: str = "") -> None:
         """Join a call or its lobby, or stay in it. Raises CallIsFull, NotInCall."""
         peer = Peer(id=peer_id(secret), user=room.user, name="" if room.user else name, media=media)
-        await self._change(room.name, lambda call: call.renewed(peer, self._now()))
+        old = await self._change(room.name, lambda call: call.renewed(peer, self._now()))
+        if old.find(peer.id) is None:
+            await self._ringing.settle(room.name)
+            if not old.live(self._now()):
+                await self._ringing.call_began(room)
 
     async def sync(self, room: Room, secret: str, cursor: str, known: Mapping[str, str]) -> View:
         """Wait up to `WAIT_S` for a view that differs from `cursor`, or has a new signal. Raises NotInCall.
@@ -119,6 +125,7 @@ class Calls:
     async def leave(self, room_name: str, secret: str) -> None:
         """Remove a peer. Its secret is enough, because its user may have lost access."""
         await self._change(room_name, lambda call: call.without(peer_id(secret)))
+        await self._ringing.settle(room_name)
 
     async def decide(self, room: Room, secret: str, visitor: str, *, admits: bool) -> None:
         """Admit a visitor, or remove one. Raises CallIsFull, NotAllowed, NotInCall."""
@@ -147,18 +154,20 @@ class Calls:
         return min(ends, default=None)
 
     @retry_on_conflict
-    async def _change(self, room_name: str, change: Callable[[Call], Call]) -> None:
+    async def _change(self, room_name: str, change: Callable[[Call], Call]) -> Call:
+        """Change a call, and return it as it was before."""
         row, now = self._row(room_name), self._now()
         slot = await row.read(CALL)
         old = slot.value_or(Call())
         new = change(old)
         if new == old:
-            return
+            return old
         if {x.id for x in new.peers if x.is_live(now)} - {
             x.id for x in old.peers if x.is_live(now)
         }:
             await self._common.jobs.schedule_within(EXPIRY, room_name, LEASE_S)
         await row.mutate(slot.replace(new))
+        return old
 
     async def _view(self, room: Room, own_id: str, known: Mapping[str, str]) -> View:
         row, now = self._row(room.name), self._now()

@@ -25,8 +25,8 @@ from penncloud.services.base.search_results import Found, ResultKind
 from penncloud.services.base.text_index.query import SearchQuery
 from penncloud.services.chat.administration import ChannelAdministration
 from penncloud.services.chat.authorship import Authorship, as_json
+from penncloud.services.chat.calls import ChannelsForCalls
 from penncloud.services.chat.channels.access_rules import ACCESS_RULES
-from penncloud.services.chat.channels.calls import ChannelsForCalls
 from penncloud.services.chat.channels.channels import Channels
 from penncloud.services.chat.channels.lists import LIST_ROWS, Lists
 from penncloud.services.chat.channels.membership import set_following
@@ -173,7 +173,7 @@ class ChatFeature(Feature):
         return (
             ChannelAudiences(self._table, self.channels),
             AttachmentFinder(self._common),
-            ChannelsForCalls(self._table),
+            ChannelsForCalls(self._table, self.messages),
         )
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:

@@ -107,7 +107,8 @@ class Announcer:
             return None
         if end := await self.quiet_end(user, news):
             return end
-        if not await self._common.presence.is_active(user):
+        is_urgent = any(map(notifications.is_urgent, fresh))
+        if is_urgent or not await self._common.presence.is_active(user):
             await self._common.offered(PushSender).send(user, fresh[:MAX_PUSHED][::-1], news)
         elif now < fresh[0].time + SEEN_AFTER_S:
             return now + _ACTIVE_PAUSE_S

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from penncloud.web.calls._api import api
 from penncloud.web.calls._live import CallTopic
 from penncloud.web.calls._routes import CallRoutes
 from penncloud.web.core.application import Application
@@ -9,5 +10,6 @@ from penncloud.web.core.context import WebContext
 
 
 def mount(app: Application, context: WebContext) -> None:
+    api.mount(app, context)
     CallRoutes(context).mount(app)
     context.events.add("call", CallTopic(context.cloud), guests=True)

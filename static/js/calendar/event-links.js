@@ -7,14 +7,14 @@ const changed = (field) => field.dispatchEvent(new Event("input", { bubbles: tru
 
 function editMeeting(form, showProblem) {
   const field = form.elements.meeting;
-  const button = form.querySelector("[data-add-meeting]");
+  const buttons = form.querySelectorAll("[data-add-meeting]");
   const show = () => {
     form.querySelector("[data-meeting]").hidden = !field.value;
-    button?.toggleAttribute("hidden", Boolean(field.value));
+    buttons.forEach((button) => button.toggleAttribute("hidden", Boolean(field.value)));
   };
   let adding = null;
-  button?.addEventListener("click", () => {
-    adding ??= postJson("/meetings/room").then(({ url }) => {
+  buttons.forEach((button) => button.addEventListener("click", () => {
+    adding ??= postJson(button.dataset.addMeeting).then(({ url }) => {
       const hasFocus = document.activeElement === button;
       field.value = url;
       show();
@@ -24,7 +24,7 @@ function editMeeting(form, showProblem) {
       }
     }).finally(() => (adding = null));
     adding.catch((error) => showProblem(error.message));
-  });
+  }));
   // Otherwise an event that is saved quickly would lack its room.
   form.addEventListener("submit", (event) => {
     if (adding) {
@@ -37,7 +37,7 @@ function editMeeting(form, showProblem) {
     field.value = "";
     show();
     changed(field);
-    (button ?? form.elements.description).focus();
+    (buttons[0] ?? form.elements.description).focus();
   });
   show();
 }

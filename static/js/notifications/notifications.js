@@ -19,6 +19,7 @@ const ownTitles = new Map();
 const requested = new Set(); // keys whose clearing was requested since the last event
 let state = null;
 let firstKeys = []; // of the notifications that existed when the page was opened
+let ringing = null; // the module that shows incoming calls, once one has come
 let titleCount = 0;
 let lookTimer = 0;
 
@@ -91,6 +92,11 @@ function show(received) {
   navigator.setAppBadge?.(keys.length).catch(() => {});
   clearShown();
   announce(state);
+  const ring = state.alerts.findLast((each) => each.kind === "call");
+  if (ring) {
+    ringing ??= import("../calls/ringing.js");
+  }
+  ringing?.then(({ showRing }) => showRing(ring));
   document.dispatchEvent(new CustomEvent("news", { detail: Object.keys(state.urls) }));
 }
 

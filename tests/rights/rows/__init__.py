@@ -5,6 +5,7 @@ from tests.rights.rows import (
     applications,
     booking,
     calendars,
+    calls,
     chat,
     console,
     contacts,
@@ -55,6 +56,7 @@ FEATURES = (
     booking,
     word,
     pdf,
+    calls,
 )
 SECTIONS = [section for feature in FEATURES for section in feature.SECTIONS]
 THINGS = list(dict.fromkeys(thing for section in SECTIONS for thing in section.things))

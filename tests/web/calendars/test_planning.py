@@ -229,9 +229,9 @@ class LinkTests(PlanningCase):
         self.assertIn("DESCRIPTION:Agenda\n", await self.stored())
 
     async def test_the_form_offers_a_room_once_a_service_is_named(self):
-        self.assertNotIn("Add a video call", (await self.form("/calendar/new")).text)
+        self.assertNotIn("Add a meeting link", (await self.form("/calendar/new")).text)
         await self.cloud.settings.change("admin", meeting_service="meet.example.org")
-        self.assertIn("Add a video call", (await self.form("/calendar/new")).text)
+        self.assertIn("Add a meeting link", (await self.form("/calendar/new")).text)
 
 
 class AddressTests(PlanningCase):

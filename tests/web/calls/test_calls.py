@@ -1,11 +1,14 @@
 """Joining a call, exchanging signals, leases and the lobby."""
 
+import json
 from urllib.parse import urlsplit
 
 from twisted.internet.defer import Deferred
 
+from penncloud.services.calls.ringing import RING_S
 from penncloud.services.calls.roster import LEASE_S, MAX_PEERS, MEMORY_S
 from penncloud.services.calls.rows import CALL_ROWS
+from penncloud.services.cooperation import PushSender
 from tests.harness.jobs import run_due_jobs
 from tests.web.calls.peers import Window
 from tests.web.files.case import HTML
@@ -116,3 +119,80 @@ class LobbyTests(CallCase):
     async def test_a_made_up_link_has_no_room(self):
         for url in (self.url[:-1], f"{self.url}x", "/call/m-", "/call/%C3%A9"):
             self.assertEqual((await self.frontend.browser().get(url, **HTML)).status, 404)
+
+
+class RingTests(CallCase):
+    async def setUp(self):
+        await super().setUp()
+        conversation = await self.api("ann").call(
+            "POST", "/chat/conversations", {"people": ["bob"]}
+        )
+        self.messages_url = f"/chat/channels/{conversation['id']}/messages"
+        self.url = f"/call/c-{conversation['id']}"
+
+    async def rings(self, name="bob"):
+        state = json.loads((await (await self.pages(name)).get("/notifications/state")).body)
+        return [each["title"] for each in state["alerts"] if each["kind"] == "call"]
+
+    async def messages(self):
+        return [
+            each["text"]
+            for each in (await self.api("bob").call("GET", self.messages_url))["messages"]
+        ]
+
+    async def test_it_rings_until_it_is_answered(self):
+        ann = await self.joined("ann")
+        self.assertEqual((await self.rings(), await self.rings("ann")), (["ann is calling"], []))
+        bob = await self.joined("bob")
+        self.assertEqual(await self.rings(), [])
+        for each in (bob, ann):
+            await each.post("leave")
+        self.assertEqual(await self.messages(), [])
+
+    async def test_giving_up_leaves_a_missed_call_each_time(self):
+        for secret in ("first", "second"):
+            self.now += 1
+            await (await self.joined("ann", secret)).post("leave")
+            self.assertEqual(await self.rings(), [])
+        self.assertEqual(await self.messages(), ["📞 Missed call"] * 2)
+
+    async def test_an_unheard_call_stops_ringing_and_is_recorded_once(self):
+        ann = await self.joined("ann")
+        for _ in range(5):
+            self.now += RING_S / 3
+            await ann.sync()
+            await run_due_jobs(self.cloud.jobs, self.table, self.cloud.environment)
+        await ann.post("leave")
+        self.assertEqual((await self.rings(), await self.messages()), ([], ["📞 Missed call"]))
+
+    async def test_it_is_silent_in_quiet_hours(self):
+        quiet = {"quiet_from": "22:00", "quiet_until": "07:00"}
+        await self.api("bob").call("PATCH", "/notifications/settings", quiet)
+        await self.joined("ann")
+        self.assertEqual(await self.rings(), [])
+
+    async def test_an_active_user_gets_the_push_notification_at_once(self):
+        sent = []
+
+        async def send(user, notifications, news):
+            sent.extend((user, each.translated_title) for each in notifications)
+
+        self.patch(self.cloud.offered(PushSender), "send", send)
+        await self.cloud.notifications.set_has_push("bob", True)
+        self.cloud.presence.enter("bob")
+        await self.joined("ann")
+        await run_due_jobs(self.cloud.jobs, self.table, self.cloud.environment)
+        self.assertEqual(sent, [("bob", "ann is calling")])
+
+    async def test_a_link_to_the_meeting_service_rings(self):
+        await (await self.admin()).call(
+            "PATCH", "/settings", {"meeting_service": "meet.example.org"}
+        )
+        for text, rings in (
+            ("https://example.org/abc", []),
+            ("Join https://meet.example.org/abc", ["ann is calling"]),
+        ):
+            await self.api("ann").call("POST", self.messages_url, {"text": text})
+            self.assertEqual(await self.rings(), rings)
+        self.now += RING_S
+        self.assertEqual(await self.rings(), [])

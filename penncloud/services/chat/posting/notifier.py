@@ -46,6 +46,7 @@ from penncloud.services.chat.model import (
 )
 from penncloud.services.chat.text.markup import EVERYBODY
 from penncloud.services.common import Common
+from penncloud.services.cooperation import MeetingLinks
 from penncloud.services.identity.accounts import is_person_name
 from penncloud.store.table import Unavailable
 
@@ -186,10 +187,24 @@ class Notifier:
                     await pool.start(self._list_and_notify, user, channel, message, notification)
                 else:
                     await pool.start(self._notify, user, channel, message, notification)
-        if message is not None and mark.thread and not (mark.changed or message.shown_as):
-            await pool.start(self._follow_own, channel, message)
+        if message is not None and not (mark.changed or message.shown_as):
+            step = self._follow_own if mark.thread else self._ring_for_link
+            await pool.start(step, channel, message)
         await pool.finish()
         await channel_row(self._table, channel.id).delete(MARKS[version])
+
+    async def _ring_for_link(self, channel: Channel, message: Message) -> None:
+        """Ring the other person of a conversation of two, if a message has a link to the meeting service."""
+        if len(channel.people) != 2 or "://" not in message.text:
+            return
+        service = (await self._common.settings.stored()).meeting_service
+        if service and service in message.text:
+            callee = next(each for each in channel.people if each != message.author)
+            url = channel.url(message.id)
+            for each in self._common.all_offered(MeetingLinks):
+                await each.link_posted(
+                    message.author, callee, channel.id, url=url, sent=message.sent
+                )
 
     async def _choices_after(
         self, channel: Channel, mark: Mark, message: Message | None

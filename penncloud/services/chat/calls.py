@@ -1,4 +1,4 @@
-"""Tells the feature for calls who may be in a channel's call."""
+"""Tells the feature for calls who may be in a channel's call, and posts its messages."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from attrs import frozen
 
 from penncloud.services.chat.access import access_stamp, find_access
 from penncloud.services.chat.model import is_channel_id
+from penncloud.services.chat.posting.messages import Messages
 from penncloud.services.cooperation import CallChannel, CallChannels
 from penncloud.services.identity.group_changes import AccessStamp
 from penncloud.store.table import Table
@@ -14,6 +15,7 @@ from penncloud.store.table import Table
 @frozen
 class ChannelsForCalls(CallChannels):
     _table: Table
+    _messages: Messages
 
     async def open(self, user: str, channel_id: str) -> CallChannel | None:
         access = (
@@ -26,3 +28,8 @@ class ChannelsForCalls(CallChannels):
 
     async def stamp(self, channel: CallChannel) -> AccessStamp:
         return await access_stamp(self._table, channel.id, channel.group)
+
+    async def post(self, user: str, channel_id: str, text: str, token: str) -> None:
+        access = await find_access(self._table, user, channel_id)
+        if access is not None and not access.channel.is_archived:
+            await self._messages.post(access, text, token)
