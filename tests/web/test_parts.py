@@ -29,6 +29,7 @@ from tests.web.frontend import start_frontend
 # What a user would recognize a part by: its addresses, and its words.
 SIGNS = {
     "chat": (r"/chat\b|/polls/", r"chat|channels?|Set a status"),
+    "calls": (r"/call/", r"Start a call|Add a video call|Incoming calls"),
     "calendars": (r"/calendar\b|/tasks\b|/admin/rooms|.*/new-event", r"calendars?|tasks?|CalDAV"),
     "contacts": (r"/contacts\b", r"contacts?|address books?|CardDAV|birthdays?"),
     "forms": (r"/forms\b|/polls/|/chat/.*/poll$", r"forms|polls?|Find a time"),

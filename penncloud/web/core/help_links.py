@@ -61,6 +61,7 @@ BY_PART: Final = {
         "using/visitors#view-or-subscribe-to-a-calendar",
     ),
     "other_accounts": ("using/other-accounts", "using/skipped-mail"),
+    "calls": ("using/calls",),
     "chat": (
         "using/chat",
         "using/chat-writing",
