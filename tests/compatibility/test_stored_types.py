@@ -28,6 +28,7 @@ from tests.packaging.releases import PREVIOUS
 # These are written only after the finalization of their migration.
 GATED: dict[str, Migration] = {
     "blob-owners/*: new row": NEW_FORMATS,
+    "mail-merges/*: new row": NEW_FORMATS,
     "mail-providers: new row": NEW_FORMATS,
 }
 # The previous release may drop these new fields, with the result given.

@@ -26,6 +26,7 @@ from penncloud.platform.http import outside_http
 from penncloud.rpc.errors import CallFailed
 from penncloud.services.moving.feature import MovingFeature
 from penncloud.services.previews import images, texts
+from penncloud.services.word import letter_child
 from penncloud.smtp.inbound_delivery import InboundDelivery
 from penncloud.smtp.server import SmtpServer, SubmissionServer
 from penncloud.smtp.submission import SubmissionService
@@ -155,6 +156,8 @@ class _RendererWithoutProcess:
         if kind == "sheet":
             return await LocalRenderer().render(_client, kind, path, content)
         data = b"".join([piece async for piece in content])
+        if kind == "letters":
+            return letter_child.answer(data)
         if kind == "office":
             return b"<p>The text of an office file</p>"
         if kind == "text" and ".md" in path:

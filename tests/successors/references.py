@@ -92,6 +92,18 @@ def _schedule(scene):
     scene.send(MANAGER, f"POST /mail/schedule {_draft(scene, 'a')}&later=tomorrow")
 
 
+def _prepare_merge(scene):
+    draft = scene.send(MANAGER, "IMAP APPEND Drafts {15+}\r\nSubject: a\r\n\r\nb")
+    uid = int(draft.find(r"APPENDUID \d+ (\d+)"))
+    body = {"table": {"csv": f"Name,Email\nPat,{scene.address}"}, "folder": "drafts", "uid": uid}
+    scene.send(MANAGER, f"POST /api/v1/mail/merges {json.dumps(body)}")
+
+
+def _send_merge(scene):
+    newest = scene.send(MANAGER, "GET /api/v1/mail/merges").json["merges"][0]
+    scene.send(MANAGER, f"POST /api/v1/mail/merges/{newest['id']}/send {{}}")
+
+
 def _queue(scene):
     """Send mail that waits for a mail server, as it does in the time for undoing it."""
     scene.submit(ADMIN, scene.address, delay_s=10.0)
@@ -237,6 +249,7 @@ REFERENCES = (
     ),
     Reference("subscriber", _subscribe, _post, needs_user=True),
     Reference("scheduled mail", _schedule, lambda x: x.pass_days(2), "scheduled_mail"),
+    Reference("row of a mail merge", _prepare_merge, _send_merge),
     Reference("queued mail", _queue, _process_queue),
     Reference("sender of queued mail", _send_out, _bounce, needs_user=True),
     Reference(

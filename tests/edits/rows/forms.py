@@ -38,5 +38,10 @@ ROWS = [
     TestedBy(
         "/polls/<poll_id>", "tests/web/test_polls.py: test_ticks_from_two_devices_are_combined"
     ),
+    NoEdit("sets one state", "/forms/<address>/sheet"),
+    TestedBy(
+        "/forms/<address>/answers/<answer_id>/decision",
+        "tests/web/test_form_requests.py: test_a_claim_is_edited_reviewed_and_locked_in_the_pages",
+    ),
     NoEdit("a second choice is refused", "/forms/<address>/date"),
 ]

@@ -2,6 +2,7 @@
 
 from tests.rights.table import (
     ANYBODY,
+    APP,
     EDIT,
     EDITOR,
     EDITORS,
@@ -32,13 +33,15 @@ _QUESTIONS = '[{"id": "a", "kind": "text", "title": "Note"}, {"id": "file", "kin
 
 def build(world):
     for thing, owner in ((OWN, OWNER), (GROUP, "lab")):
-        design = f'{{"title": "Survey", "is_public": true, "questions": {_QUESTIONS}}}'
+        settings = '"title": "Survey", "is_public": true, "needs_approval": true'
+        design = f'{{{settings}, "questions": {_QUESTIONS}}}'
         form = world.make(
             thing, f'POST /api/v1/forms {{"owner": "{owner}", "design": {design}}}'
         ).json
         world.define(thing, key=form["id"], form_owner=owner, public=form["path"])
         world.make(thing, f"POST {PAGE} multipart q-a=$secret&q-file=$secret")
-        world.define(thing, answer=world.make(thing, f"GET {API}/answers").json["answers"][0]["id"])
+        [answer] = world.make(thing, f"GET {API}/answers").json["answers"]
+        world.define(thing, answer=answer["id"], answer_version=str(answer["version"]))
         old = f'{{"owner": "{owner}", "design": {{"title": "$secret"}}}}'
         world.define(thing, trashed=world.make(thing, f"POST /api/v1/forms {old}").json["id"])
         world.make(thing, "DELETE /api/v1/forms/$trashed")
@@ -50,6 +53,17 @@ def build(world):
     world.make(OWN, f'PUT {seminar}/answer {{"values": {{}}}}')
     world.make(OWN, f"PATCH {seminar} {design % 1}")
     world.send(EDITOR, f'PUT {seminar}/answer {{"values": {{}}}}')
+    _add_claims(world)
+
+
+def _add_claims(world):
+    design = f'"title": "Claims", "allows_several": true, "needs_approval": true, "questions": {_QUESTIONS}'
+    path = world.make(OWN, f'POST /api/v1/forms {{"design": {{{design}}}}}').json["path"]
+    request = f'POST /api/v1{path}/own-answers {{"values": {{"a": ["$secret"]}}}}'
+    decided, waiting = world.make(OWN, request).json, world.make(OWN, request).json
+    decision = f'{{"verdict": "approved", "version": {decided["version"]}}}'
+    world.make(OWN, f"PUT /api/v1{path}/answers/{decided['id']}/decision {decision}")
+    world.define(OWN, claims=path, claim=waiting["id"])
 
 
 ROWS = [
@@ -72,6 +86,15 @@ ROWS = [
     does(f"GET {PAGE}/answers.xlsx", READ, status=200),
     sees(f"GET {API}/(answers|export)", READ),
     sees(f"GET ({PAGE}|{API})/answers/$answer/files/file", READ),
+    sees(f"GET ({PAGE}/files.zip|{API}/files|{PAGE}/answers/$answer)", READ),
+    changes(f"POST {PAGE}/answers/$answer/decision action=approve&version=$answer_version", EDIT),
+    changes(
+        f'PUT {API}/answers/$answer/decision {{"verdict": "rejected", "version": $answer_version}}',
+        EDIT,
+    ),
+    does(f"(GET {PAGE}|GET {API}|DELETE {API})/sheet", EDIT),
+    changes(f"POST {PAGE}/sheet nonce=1", EDIT),
+    changes(f"PUT {API}/sheet {{}}", {APP}),  # The tokens lack the second scope, `files`.
     hears("form:$key", READ, f"POST {PAGE}/closed closed=1"),
     changes(f"(POST {PAGE}/withdraw|DELETE {API}/answer)", HOLD),
     sees(f"GET {PAGE}?receipt=$answer", HOLD),
@@ -79,6 +102,11 @@ ROWS = [
 ANSWERING = [
     is_notified("form_answer", HOLD, "New responses"),
     is_notified("place", HOLD, "Seminar"),
+    is_notified("form_decision", HOLD, "was approved"),
+    sees("GET ($claims|$claims?receipt=$claim|/api/v1$claims/own-answers)", HOLD),
+    changes('POST /api/v1$claims/own-answers {"values": {}}', USERS),
+    changes('PUT /api/v1$claims/own-answers/$claim {"values": {}}', HOLD),
+    changes("DELETE /api/v1$claims/own-answers/$claim", HOLD),
     does(f"GET ({PAGE}|{API})", USERS, status=200),
     changes(f"POST {PAGE} q-a=new", USERS),
     changes(f'PUT {API}/answer {{"values": {{"a": ["new"]}}}}', USERS),

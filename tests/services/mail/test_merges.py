@@ -52,9 +52,9 @@ class MergeCase(SynchronousTestCase):
     def set_account(self, name, **fields):
         self.do(USER_ROWS.open(self.table, name).put(ACCOUNT, Account("", created=1, **fields)))
 
-    def draft(self, subject="For {{name}}", text="Dear {{ NAME }}", **more):
+    def draft(self, subject="For {{name}}", text="Dear {{ NAME }}", author="ada", **more):
         message = OutgoingMessage(
-            NamedAddress("", "ada@penncloud"), (), subject, text, 0, "<d@x>", **more
+            NamedAddress("A", f"{author}@penncloud"), (), subject, text, 0, "<d@x>", **more
         )
         uid = self.do(self.mail.drafts.save(self.mail.mailbox("ada"), compose(message, "b")))
         return Source("ada", DRAFTS, uid)
@@ -149,6 +149,11 @@ class PreviewTests(MergeCase):
         self.assertEqual(preview.html, "<p>Dear <b>&lt;i&gt;Ann<br>Bcc: x@x.test</b></p>")
         self.assertIn(preview.html, sent.get_body(["html"]).get_content())
         self.assertEqual([each.get_content() for each in sent.iter_attachments()], [data])
+
+    def test_the_sender_is_that_of_the_draft_if_the_user_may_use_it(self):
+        for author, sender in (("ada+gifts", "ada+gifts@penncloud"), ("bob", "ada@penncloud")):
+            merge = self.do(self.preparing(source=self.draft(author=author)))
+            self.assertEqual(merge.sender, sender)
 
     def test_a_test_mail_goes_only_to_its_author(self):
         self.merge = self.do(self.preparing())
