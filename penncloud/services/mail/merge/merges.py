@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import AsyncGenerator, Callable, Collection, Sequence
+from contextlib import suppress
 from typing import Final
 
 from attrs import frozen
@@ -14,14 +15,18 @@ from penncloud.platform.i18n import Size, tr, translate
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.base.records import Row
+from penncloud.services.base.rights import Read
 from penncloud.services.common import Common
+from penncloud.services.formats.addresses import parse_address_list
 from penncloud.services.formats.csv_tables import write_rows
 from penncloud.services.identity.accounts import revocation_id
 from penncloud.services.identity.logins.requesters import Requester, account_for
 from penncloud.services.mail.feature import MailFeature
 from penncloud.services.mail.mailbox.folders import DRAFTS
+from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.merge.messages import Messages, field_names
 from penncloud.services.mail.merge.records import (
+    ACCEPTABLE,
     CONTENTS,
     MERGE_JOB,
     MERGE_ROWS,
@@ -39,6 +44,7 @@ from penncloud.services.mail.merge.records import (
     Status,
 )
 from penncloud.services.mail.merge.tables import MergeTable
+from penncloud.services.mail.sending.sending import InvalidMessage
 from penncloud.services.mail.sending.templates import Template, known_signatures, read_template
 from penncloud.services.mail.settings.signatures import Signature, read_with_signatures
 from penncloud.store.table import SubOperation
@@ -95,8 +101,10 @@ class Merges:
         """
         common, run_in_thread = self._common, self._common.environment.run_in_thread
         await common.migrations.require_finalized(NEW_FORMATS)
+        mailbox = (await self._mail.shared.open(source.owner, user)).mailbox
+        sender = sender or await self._usable_author(user, mailbox, source)
         sender = await self._mail.sending.checked_sender(user, sender)
-        content, files = await self._read_message(user, source, sender)
+        content, files = await self._read_message(user, mailbox, source, sender)
         columns = await run_in_thread(lambda: table.columns(field_names(content)))
         address_column = table.address_column(address_heading)
         is_local = self._mail.addresses.is_local
@@ -124,10 +132,17 @@ class Merges:
         await self.row(user).mutate([*slot.replace(merge), CONTENTS[merge.id].put(content)])
         return merge
 
+    async def _usable_author(self, user: str, mailbox: Mailbox[Read], source: Source) -> str:
+        """Return the address in a message's From if the user may send from it, and otherwise ""."""
+        entry = (await mailbox.get(source.folder_id, source.uid)).entry
+        for each in parse_address_list(entry.sender, 1):
+            with suppress(InvalidMessage):
+                return await self._mail.sending.checked_sender(user, each.address)
+        return ""
+
     async def _read_message(
-        self, user: str, source: Source, sender: str
+        self, user: str, mailbox: Mailbox[Read], source: Source, sender: str
     ) -> tuple[MergeContent, list[bytes]]:
-        mailbox = (await self._mail.shared.open(source.owner, user)).mailbox
         own = self._mail.shared.own(user).mailbox
         if source.folder_id == DRAFTS:  # A draft has the signature that its author wants.
             template = await read_template(mailbox, DRAFTS, source.uid, [])
@@ -251,7 +266,7 @@ class Merges:
             if merge.state == "ended":
                 raise BadMerge(tr("this mail merge cannot be resumed"))
             if merge.state == "preview":
-                merge = replace(merge, accepted=tuple(sorted({"duplicate", "empty"} & {*accepted})))
+                merge = replace(merge, accepted=tuple(x for x in ACCEPTABLE if x in accepted))
             if not merge.wanted:
                 raise BadMerge(tr("all rows are skipped, so there is nothing to send"))
             return replace(self.in_state(merge, "sending"), revocation=revocation)

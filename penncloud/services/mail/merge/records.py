@@ -20,6 +20,7 @@ MERGE_JOB: Final = JobKind("mail-merges", "Sends the mail merges of a user, and 
 # "stopped" can be resumed, and "ended" cannot. Users do not see a merge that is "incomplete".
 State = Literal["incomplete", "preview", "sending", "stopped", "ended", "done"]
 Problem = Literal["address", "misfit", "duplicate", "empty"]
+ACCEPTABLE: Final[tuple[Problem, ...]] = ("duplicate", "empty")
 # "unknown": sending was interrupted for so long that a repetition might send the message twice.
 Result = Literal["sent", "failed", "unknown"]
 Status = Result | Literal["skipped", "waiting", "not_sent"]
@@ -90,6 +91,11 @@ class Merge(Stored, frozen=True, omit_defaults=True):
 
     def count(self, problem: Problem) -> int:
         return sum(count for each, count in self.problems.items() if problem in each.split())
+
+    def count_acceptable(self, problem: Problem) -> int:
+        """Return the number of rows with a problem that are sent if the user accepts all that is possible."""
+        sets = [(set(each.split()), count) for each, count in self.problems.items()]
+        return sum(count for each, count in sets if problem in each and each <= set(ACCEPTABLE))
 
     def wants(self, row: MergeRow) -> bool:
         return set(row.problems) <= set(self.accepted)

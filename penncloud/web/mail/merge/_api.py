@@ -53,6 +53,7 @@ class NewMailMerge(Body, frozen=True):
     """A table, and the draft or template with `uid` in the `folder` of your or a group's `mailbox`.
 
     `address_column` is the heading of the recipients' addresses. By default, that column is detected.
+    `sender` defaults to that of the message if you may use it, and otherwise to your main address.
     """
 
     table: MergeSource

@@ -11,7 +11,7 @@ from penncloud.platform.i18n import tr, translate
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.mail.mailbox.folders import DRAFTS
 from penncloud.services.mail.merge.merges import STATUS_LABELS, Merges, Source, reasons
-from penncloud.services.mail.merge.records import BadMerge, Problem
+from penncloud.services.mail.merge.records import ACCEPTABLE, BadMerge
 from penncloud.services.mail.merge.sender import KEPT_DAYS
 from penncloud.services.mail.merge.tables import MAX_ROWS
 from penncloud.services.mail.message import html, plain_text
@@ -29,7 +29,6 @@ from penncloud.web.mail._frames import Frames
 from penncloud.web.mail.merge._sources import DOCX, EmptyFields, Sources
 
 _MESSAGE: Final = re.compile(r"([^/]+)/([\w-]+)/([0-9]{1,10})")
-_ACCEPTABLE: Final[tuple[Problem, ...]] = ("duplicate", "empty")
 _LISTED_DRAFTS: Final = 50
 _PAGE: Final = 50
 
@@ -139,7 +138,7 @@ class MergePages:
                     done = tr("A test email was sent to {address}.", address=address)
                     return await self.show(request, merge_id, done=done)
                 case "send":
-                    accepted = [each for each in _ACCEPTABLE if each in fields.all("accept")]
+                    accepted = [each for each in ACCEPTABLE if each in fields.all("accept")]
                     await self._merges.start(user, merge_id, accepted, request.login)
                 case "stop":
                     await self._merges.stop(user, merge_id)
