@@ -4,7 +4,7 @@ from playwright.sync_api import expect
 
 from tests.journeys.document_case import DocumentJourney, wait_for_state
 from tests.journeys.sheet_page import choose, run_in_grid, wait_for_grid
-from tests.services.sheets.test_chart_editing import MEASURED
+from tests.services.sheets.sample_charts import MEASURED
 from tests.tiers import second_tier
 
 _COPIED_SIZE = """async () => {

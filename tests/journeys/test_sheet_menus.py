@@ -9,7 +9,7 @@ from penncloud.services.sheets.model import SetStyle, Style
 from tests.journeys.browser import wait_for
 from tests.journeys.document_case import DocumentJourney
 from tests.journeys.sheet_page import choose, press, run_in_grid, wait_for_grid
-from tests.services.sheets.test_chart_editing import MEASURED
+from tests.services.sheets.sample_charts import MEASURED
 from tests.services.sheets.workbooks import apply
 from tests.tiers import second_tier
 

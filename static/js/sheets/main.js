@@ -176,7 +176,7 @@ function loadCharts(page) {
 
 /** @param {import("./cell-tools/tools.js").Page} page */
 function followCharts(page) {
-  const loadIfNeeded = () => session.workbook.sheets.some((/** @type {import("./workbook.js").Sheet} */ sheet) => sheet.charts?.length) && loadCharts(page);
+  const loadIfNeeded = () => session.workbook?.sheets.some((/** @type {import("./workbook.js").Sheet} */ sheet) => sheet.charts?.length) && loadCharts(page);
   session.on("workbook", loadIfNeeded);
   session.on("operations", loadIfNeeded);
   loadIfNeeded();

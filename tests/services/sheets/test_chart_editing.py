@@ -5,33 +5,10 @@ from itertools import permutations
 from msgspec.structs import replace
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services.sheets.chart_model import Anchor, Chart, ChartAxis, Series
+from penncloud.services.sheets.chart_model import Anchor
 from penncloud.services.sheets.model import AddChart, CopySheet, EditChart, Insert, RemoveChart
-from tests.services.sheets.workbooks import LEDGER, apply, pack, read, typed, unpack
-
-KINDS = ("column", "bar", "line", "area", "pie", "doughnut", "scatter")
-MEASURED = apply(b"", typed(A1="Load", B1="Length", A2=1, B2=2.5, A3=2, B3=4.25, A4=4, B4=8.5))
-
-
-def chart_of(kind):
-    series = Series(kind, "Sheet1!$B$2:$B$4", "Sheet1!$A$2:$A$4", "Sheet1!$B$1", "#4472c4")
-    series.has_line, series.has_markers = kind == "line", kind == "scatter"
-    chart = Chart(Anchor((1, 3, 4, 5), size=(300, 480)), 7, '"A <b> & ""c"""', legend="bottom")
-    if kind in ("pie", "doughnut"):
-        series.point_colors, series.labels = [(0, "#ed7d31")], ["percent"]
-    else:
-        series.trend, series.shows_equation = "linear", True
-        chart.category_axis, chart.value_axis = ChartAxis("Sheet1!$A$1"), ChartAxis('"mm"')
-    return replace(chart, series=[series])
-
-
-def changing_to(chart):
-    fields = ("anchor", "title", "legend", "series", "category_axis", "value_axis")
-    return EditChart(1, chart.id, **{name: getattr(chart, name) for name in fields})
-
-
-def charts_in(content, sheet=0):
-    return read(content).sheets[sheet].charts
+from tests.services.sheets.sample_charts import KINDS, MEASURED, changing_to, chart_of, charts_in
+from tests.services.sheets.workbooks import LEDGER, apply, pack, typed, unpack
 
 
 def _chart_part(parts):
@@ -64,7 +41,7 @@ class ChartEditingTests(SynchronousTestCase):
     def test_removing_the_last_chart_leaves_no_part_behind(self):
         content = apply(apply(MEASURED, AddChart(1, 7, chart_of("pie"))), RemoveChart(1, 7))
         self.assertNotRegex(" ".join(unpack(content)), "chart|drawing")
-        self.assertNotIn("drawing", "".join(unpack(content).values()))
+        self.assertNotRegex("".join(unpack(content).values()), "<drawing|drawings/|charts/")
 
     def test_an_edit_keeps_what_the_model_lacks(self):
         parts = unpack(apply(MEASURED, AddChart(1, 7, chart_of("column"))))

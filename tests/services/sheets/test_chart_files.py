@@ -18,7 +18,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.sheets.chart_model import Anchor
 from penncloud.services.sheets.model import AddChart, EditChart, RemoveChart
-from tests.services.sheets.test_chart_editing import (
+from tests.services.sheets.sample_charts import (
     KINDS,
     MEASURED,
     changing_to,
@@ -34,6 +34,7 @@ _CAN_VALIDATE = bool(_SCHEMAS and shutil.which("xmllint"))
 _SCHEMA_NAMES = {
     "xl/charts/chart": "dml-chart.xsd",
     "xl/drawings/drawing": "dml-spreadsheetDrawing.xsd",
+    "xl/theme/theme": "dml-main.xsd",
     "xl/worksheets/sheet": "sml.xsd",
 }
 

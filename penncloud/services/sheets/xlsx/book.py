@@ -288,7 +288,7 @@ class Book:
             case model.SetComment():
                 comments.apply(sheet, self._part, operation)
             case model.ChartOperation():
-                drawings.apply(sheet, operation, read_theme(self._package, self._part))
+                drawings.apply(sheet, self._part, operation)
             case model.ExtendTable():
                 self._extend_table(sheet, operation)
             case model.ExtendRanges():

@@ -12,10 +12,27 @@ from penncloud.services.sheets.model import AddChart, ChartOperation, EditChart
 from penncloud.services.sheets.xlsx import chart_markup, charts, markup
 from penncloud.services.sheets.xlsx.chart_markup import parse
 from penncloud.services.sheets.xlsx.charts import EMU_PER_PIXEL, Frame
+from penncloud.services.sheets.xlsx.package import Package
 from penncloud.services.sheets.xlsx.worksheet import Worksheet
 
 _EDITED_FIELDS: Final = ("title", "legend", "series", "category_axis", "value_axis")
 _CACHE_TAGS: Final = {"pt", "v", "ptCount", "formatCode", "numCache", "strCache"}
+
+# The colours that programs assume for a workbook without a theme.
+_THEME_COLORS: Final = {
+    "dk1": "000000",
+    "lt1": "FFFFFF",
+    "dk2": "44546A",
+    "lt2": "E7E6E6",
+    "accent1": "4472C4",
+    "accent2": "ED7D31",
+    "accent3": "A5A5A5",
+    "accent4": "FFC000",
+    "accent5": "5B9BD5",
+    "accent6": "70AD47",
+    "hlink": "0563C1",
+    "folHlink": "954F72",
+}
 
 
 def read(sheet: Worksheet, theme: dict[str, str]) -> list[Chart]:
@@ -38,12 +55,14 @@ def _has_extras(sheet: Worksheet, frame: Frame, chart: Chart, theme: dict[str, s
     return any(each.tag not in written for each in sheet.package.tree(frame.link.part).iter())
 
 
-def apply(sheet: Worksheet, operation: ChartOperation, theme: dict[str, str]) -> None:
+def apply(sheet: Worksheet, workbook_part: str, operation: ChartOperation) -> None:
+    theme = charts.read_theme(sheet.package, workbook_part)
     frames = charts.frames_of(sheet)
     frame = next((each for each in frames if each.id == operation.id), None)
     if isinstance(operation, AddChart):
         if frame is None and len(frames) < MAX_CHARTS and operation.chart.is_writable():
             _add(sheet, operation, theme)
+            _require_theme(sheet.package, workbook_part)
     elif frame and isinstance(operation, EditChart):
         _edit(sheet, frame, operation, theme)
     elif frame:
@@ -71,6 +90,25 @@ def _add(sheet: Worksheet, operation: AddChart, theme: dict[str, str]) -> None:
     )
     _place(anchor, chart.anchor)
     package.tree(drawing).append(anchor)
+
+
+def _require_theme(package: Package, workbook_part: str) -> None:
+    """Add a plain theme. Without one, LibreOffice leaves out the slices and series with automatic colours."""
+    if package.related(workbook_part, "theme"):
+        return
+    colors = "".join(f'<{name}><srgbClr val="{x}"/></{name}>' for name, x in _THEME_COLORS.items())
+    font = '<latin typeface="Calibri"/><ea typeface=""/><cs typeface=""/>'
+    fill = '<solidFill><schemeClr val="phClr"/></solidFill>'
+    line = f'<ln w="9525">{fill}</ln>'
+    effect = "<effectStyle><effectLst/></effectStyle>"
+    content = (
+        f'<themeElements><clrScheme name="Plain">{colors}</clrScheme><fontScheme name="Plain">'
+        f"<majorFont>{font}</majorFont><minorFont>{font}</minorFont></fontScheme>"
+        f'<fmtScheme name="Plain"><fillStyleLst>{fill * 3}</fillStyleLst>'
+        f"<lnStyleLst>{line * 3}</lnStyleLst><effectStyleLst>{effect * 3}</effectStyleLst>"
+        f"<bgFillStyleLst>{fill * 3}</bgFillStyleLst></fmtScheme></themeElements>"
+    )
+    package.add_drawing(workbook_part, "theme", content)
 
 
 def _require_drawing(sheet: Worksheet) -> str:

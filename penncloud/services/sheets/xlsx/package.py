@@ -30,6 +30,7 @@ _VML_TYPE: Final = "application/vnd.openxmlformats-officedocument.vmlDrawing"
 _DRAWING_PARTS: Final = {
     "drawing": ("../drawings/drawing", "wsDr", "spreadsheetDrawing", "drawing"),
     "chart": ("../charts/chart", "chartSpace", "chart", "drawingml.chart"),
+    "theme": ("theme/theme", "theme", "main", "theme"),
 }
 _STRICT: Final = "http://purl.oclc.org/ooxml"
 _EMPTY_TYPES: Final = (
@@ -153,7 +154,7 @@ class Package:
         return self._drawing_base + name
 
     def add_drawing(self, source: str, kind: str, content: str = "") -> Link:
-        """Add a "drawing" or a "chart", in which the prefix "a" stands for DrawingML."""
+        """Add a "drawing", "chart" or "theme", in which the prefix "a" stands for DrawingML."""
         stem, tag, namespace, media = _DRAWING_PARTS[kind]
         name = self._free_name(source, stem, ".xml", is_numbered=True)
         own, shared = self.drawing_namespace(namespace), self.drawing_namespace("main")

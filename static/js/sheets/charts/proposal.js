@@ -189,7 +189,7 @@ export function propose(selection, wanted = {}) {
 }
 
 /**
- * Return a series with the look of a kind. Its colours are explicit, because a workbook may have no theme.
+ * Return a series with the look of a kind. Its colours are explicit, because the page does not know the workbook's theme.
  * @param {Series} series @param {string} kind @param {number} index @param {number} points @param {string[]} [palette] @returns {Series}
  */
 function styled(series, kind, index, points, palette) {
@@ -222,7 +222,7 @@ export function withProposal(chart, proposal, earlier) {
     if (isSameKind && old[index]) {
       return { ...old[index], ...data };
     }
-    const own = styled({ kind, ...old[index], ...data }, kind, index, points, chart.palette);
+    const own = styled({ ...old[index] ?? { kind }, ...data }, kind, index, points, chart.palette);
     const last = isSameKind && old.at(-1);
     return last ? { ...own, kind: last.kind, stacking: last.stacking, is_secondary: last.is_secondary, has_line: last.has_line, has_markers: last.has_markers } : own;
   });

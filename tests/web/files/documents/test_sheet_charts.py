@@ -2,7 +2,7 @@
 
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR
 from penncloud.services.base.migrations import DataVersion
-from tests.services.sheets.test_chart_editing import MEASURED
+from tests.services.sheets.sample_charts import MEASURED
 from tests.web.files.documents.sheet_case import SheetCase, insertion
 
 _SERIES = {"kind": "pie", "values": "Sheet1!$B$2:$B$4"}
