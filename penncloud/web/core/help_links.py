@@ -23,6 +23,8 @@ FOR_VISITORS: Final = (
     "using/guests",
     "using/group-guests",
     "using/viewer",
+    "using/pdf",
+    "using/calls",
     "using/documents",
     "using/document-formatting",
     "using/spreadsheets",
@@ -89,6 +91,8 @@ BY_PART: Final = {
 # The keys are prefixes of template names. The longest match wins, unless the reader may not see its target.
 BY_TEMPLATE: Final = {
     "account/": "using/account",
+    "calls/": "using/calls",
+    "files/pdf": "using/pdf",
     "account/calendar_apps": "using/apps#sync-calendars-and-contacts",
     "account/file_apps": "using/webdav",
     "account/forgot": "using/account#reset-a-forgotten-password",
