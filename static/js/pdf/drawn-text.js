@@ -17,7 +17,7 @@ export async function saveWithDrawings(file) {
   const storage = file.annotationStorage;
   const fields = await annotationsOf(file);
   const { map, ...rest } = storage.serializable;
-  const drawn = [...(map ?? [])].map(([id, change]) => [id, { ...change, drawing: drawingOf(change, fields.get(id)) }]);
+  const drawn = [...(map ?? [])].map(/** @returns {[string, object]} */ ([id, change]) => [id, { ...change, drawing: drawingOf(change, fields.get(id)) }]);
   // `saveDocument` reads this property at once.
   Object.defineProperty(storage, "serializable", { value: { ...rest, map: new Map(drawn) }, configurable: true });
   const saving = file.saveDocument();
