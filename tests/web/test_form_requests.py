@@ -4,8 +4,8 @@ import re
 from unittest.mock import patch
 from urllib.parse import quote
 
+from penncloud.services.files import keyed_rows
 from penncloud.services.files.feature import FilesFeature
-from penncloud.services.files.sheets import keyed_rows
 from penncloud.services.forms.answers import Submission
 from penncloud.services.forms.feature import FormsFeature
 from tests.harness.jobs import run_due_jobs

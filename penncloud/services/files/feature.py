@@ -40,6 +40,7 @@ from penncloud.services.files.home.addresses import (
 )
 from penncloud.services.files.home.transfer_records import TRANSFERRING
 from penncloud.services.files.home.trees import Trees
+from penncloud.services.files.keyed_rows import KeyedRows
 from penncloud.services.files.lifecycle import inheritance
 from penncloud.services.files.lifecycle.documents import OwnedDocuments
 from penncloud.services.files.lifecycle.export import export_files
@@ -51,7 +52,6 @@ from penncloud.services.files.service import Files
 from penncloud.services.files.shares.access_rules import ACCESS_RULES
 from penncloud.services.files.shares.links import LINK_INDEX
 from penncloud.services.files.sharing import NOTICE_LIMIT
-from penncloud.services.files.sheets.keyed_rows import KeyedRows
 from penncloud.services.files.sheets.room import SheetRoom
 from penncloud.services.files.sheets.rows import SHEET_SAVING
 from penncloud.services.files.sheets.service import SheetHistoryDeletion, Sheets

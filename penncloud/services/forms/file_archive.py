@@ -35,8 +35,8 @@ class FileArchive:
             for answer in page:
                 folder = _folder_name(answer, answer.name or people[answer.author].label, zone)
                 for number, question in enumerate(questions, 1):
-                    file = question in answer.values and await row.get(FILES[answer.id, question])
-                    if not file:
+                    file = await row.get(FILES[answer.id, question])
+                    if file is None:
                         continue
                     # Two files of one answer can have the same name.
                     name = f"{number} {file.name}" if len(questions) > 1 else file.name
