@@ -14,6 +14,7 @@ from penncloud.services.base.records import AccountKey
 from penncloud.services.cloud import Cloud
 from penncloud.services.formats.times import day_ending_at, end_of_day
 from penncloud.services.identity.logins.api_tokens import FORWARDING_SCOPE
+from penncloud.services.identity.user_names import AmbiguousNames
 from penncloud.services.mail.mailbox.delegates import ActionKind, Delegate
 from penncloud.services.mail.mailbox.mailbox import MailboxMessage, NoSuchEntry
 from penncloud.services.mail.sharing.delegation import KEEP_ACTIONS_DAYS, PAGE, BadDelegation
@@ -23,7 +24,7 @@ from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
 from penncloud.web.core.errors import sentence
 from penncloud.web.core.forms import parse_number
-from penncloud.web.core.people_field import AmbiguousNames, with_usernames
+from penncloud.web.core.people_field import with_usernames
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
 from penncloud.web.mail._messages import Messages, ParsedMessage
@@ -54,7 +55,7 @@ class _DelegatePages(Pages):
         actions, older = await delegation.actions(user, before or None, _PER_PAGE)
         delegates, zone = await delegation.delegates(user), time_zone(request)
         withheld = await delegation.withheld(user, request.query.text("after", ""), _PER_PAGE + 1)
-        names = [each.user for each in (*delegates, *actions)]
+        names = [each.user for each in delegates] + [each.user for each in actions]
         folders = await self._cloud.mail.shared.own(user).mailbox.folders()
         return self._context.page(
             request,
