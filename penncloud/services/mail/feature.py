@@ -46,6 +46,7 @@ from penncloud.services.mail.conversations.lists import (
     Conversations,
     KeptPages,
 )
+from penncloud.services.mail.delegation import ACCESS_RULE, DELEGATION, Delegation
 from penncloud.services.mail.delivery.local_delivery import LocalDelivery
 from penncloud.services.mail.delivery.postponed import GROUP_DELIVERY, POSTPONED_ROW
 from penncloud.services.mail.delivery.postponed_job import GroupDeliveryJob
@@ -86,7 +87,6 @@ from penncloud.services.mail.sending.sending import Sending
 from penncloud.services.mail.settings.access_rules import ACCESS_RULES
 from penncloud.services.mail.settings.mail_settings import SenderNames
 from penncloud.services.mail.settings.rules import Rules
-from penncloud.services.mail.sharing.delegation import ACCESS_RULE, DELEGATION, Delegation
 from penncloud.services.mail.sharing.shared_mailboxes import SharedMailboxes
 from penncloud.services.mail.sorting.sorter import Sorter
 from penncloud.services.mail.storage.bodies import BODY_ROWS, INTENT_ROWS, Bodies

@@ -15,9 +15,9 @@ from penncloud.services.cloud import Cloud
 from penncloud.services.formats.times import day_ending_at, end_of_day
 from penncloud.services.identity.logins.api_tokens import FORWARDING_SCOPE
 from penncloud.services.identity.user_names import AmbiguousNames
+from penncloud.services.mail.delegation import KEEP_ACTIONS_DAYS, PAGE, BadDelegation
 from penncloud.services.mail.mailbox.delegates import ActionKind, Delegate
 from penncloud.services.mail.mailbox.mailbox import MailboxMessage, NoSuchEntry
-from penncloud.services.mail.sharing.delegation import KEEP_ACTIONS_DAYS, PAGE, BadDelegation
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import Pages, WebContext

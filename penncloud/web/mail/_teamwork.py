@@ -14,11 +14,11 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.records import AccountKey
 from penncloud.services.base.rights import Edit
 from penncloud.services.cloud import Cloud
+from penncloud.services.mail.assignments import BadAssignment, assign, assignee_of
 from penncloud.services.mail.conversations.members import thread_around
 from penncloud.services.mail.mailbox.cells import MAX_UID, THREADS
 from penncloud.services.mail.mailbox.mailbox import MailboxMessage, Overview
 from penncloud.services.mail.sharing import notes
-from penncloud.services.mail.sharing.assignments import BadAssignment, assign, assignee_of
 from penncloud.services.mail.sharing.shared_mailboxes import MailboxAccess
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.application import see_other

@@ -1,4 +1,4 @@
-"""The cells that name a mailbox's delegates, and the log of what they have done. See `sharing.delegation`."""
+"""The cells that name a mailbox's delegates, and the log of what they have done. See `mail.delegation`."""
 
 from __future__ import annotations
 

@@ -4,7 +4,7 @@ A withheld message has no entry and no body, but only the cells below. So no lis
 protocol needs a filter, and none can show it. Only the owner's page of delegates and their export read it.
 
 The mutation that adds a message requires that `DELEGATES` is as it was read. So a private one is either
-withheld on arrival, or was there before a new delegate, whom `sharing.delegation` admits after a search.
+withheld on arrival, or was there before a new delegate, whom `mail.delegation` admits after a search.
 """
 
 from __future__ import annotations
