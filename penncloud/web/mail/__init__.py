@@ -72,8 +72,8 @@ def mount(app: Application, context: WebContext) -> None:
     add_filters(context)
     _apps.mount(app, context)
     _apps.mount_policy(app, context)
-    api.mount(app, context)
-    _delivery_api.api.mount(app, context)
+    for each in (api, _delivery_api.api, _teamwork.api):
+        each.mount(app, context)
     for each in (_mailbox_api.api, _rules_api.api, _rules_api.changes_api, _conversations_api.api):
         each.mount(app, context)
     if context.cloud.has_feature("lists"):
@@ -115,7 +115,6 @@ def mount(app: Application, context: WebContext) -> None:
     with context.gates.of("calendars"):
         _invitations.InvitationPages(context).mount(places)
     _delegates.mount(app, context)
-    _teamwork.api.mount(app, context)
     for pages in (LaterPages, SortingPages, ActionPages, _teamwork.TeamworkPages):
         pages(context).mount(places)
     _mount_writing(places, context, mailbox)

@@ -14,7 +14,6 @@ from tests.services.sheets.workbooks import (
     pack,
     typed,
     unpack,
-    values,
     workbook,
 )
 

@@ -196,8 +196,10 @@ class Additions:
     ) -> Sequence[int]:
         try:  # Most mailboxes have never had a delegate, and need no read for that.
             return await self._add_or_withhold(new_entries, [*marks, DELEGATES.if_missing()], ())
-        except Conflict:
-            if not (delegates := await self._row.read(DELEGATES)):
+        except Conflict as conflict:
+            # Repeated deliveries and imports fail at their marks, which are no JSON lists.
+            is_list = (conflict.value or b"").startswith(b"[")
+            if not is_list or not (delegates := await self._row.read(DELEGATES)):
                 raise
         checked = [each.id for _, each in new_entries] if delegates.value else []
         withheld = [each for each in checked if await self.withholding.is_private(each)]
