@@ -104,7 +104,7 @@ export class Panel {
     const cells = cellsOfChart(workbook, chart);
     const derived = cells ? textOfCells(cells, /** @type {Sheet} */ (sheetOf(workbook, shape.sheet))) : "";
     this.#shape = shape;
-    this.#cells = this.#matching(shape, this.#cells) ? this.#cells : derived;
+    this.#cells = this.#cells !== derived && this.#matching(shape, this.#cells) ? this.#cells : derived;
     const isCombined = series.some(({ kind, is_secondary: isSecondary }) => isSecondary || kind !== series[0].kind);
     const values = {
       kind: isCombined ? "" : series[0].kind,
