@@ -76,10 +76,8 @@ LIBRARIES = {
     "spelling": (
         "hunspell-wasm",
         {
-            **{
-                f"dist/{x}.js": f"dist/{x}.js"
-                for x in ("Hunspell", "Utf8", "Utilities", "WasmMemoryManager")
-            },
+            "dist/hunspell.mjs": "dist/Hunspell.js",
+            **{f"dist/{x}.js": f"dist/{x}.js" for x in ("Utf8", "Utilities", "WasmMemoryManager")},
             "wasm/hunspell.js": "wasm/hunspell.js",
             "wasm/hunspell.wasm": "wasm/hunspell.wasm",
             "LICENSE.txt": "COPYING.MPL",

@@ -13,7 +13,25 @@ from tests.services.word.documents import paragraph
 from tests.tiers import second_tier
 
 PATH = "/dav/Plan.docx"
-_MARKED = "[...CSS.highlights.get('docx-spelling-error') ?? []]"
+# The words that have an underline drawn over them, each with its middle.
+_MARKED = """() => {
+  const boxes = [...document.querySelectorAll(".misspelled")].map((each) => each.getBoundingClientRect());
+  const texts = document.createTreeWalker(document.querySelector(".docx-pages"), NodeFilter.SHOW_TEXT);
+  const found = [];
+  while (texts.nextNode()) {
+    for (const { 0: word, index } of texts.currentNode.data.matchAll(/\\p{L}+/gu)) {
+      const range = new Range();
+      range.setStart(texts.currentNode, index);
+      range.setEnd(texts.currentNode, index + word.length);
+      const { left, top, width, height } = range.getBoundingClientRect();
+      const [x, y] = [left + width / 2, top + height / 2];
+      if (boxes.some((box) => box.left < x && x < box.right && box.top < y && y < box.bottom)) {
+        found.push([word, [x, y]]);
+      }
+    }
+  }
+  return found;
+}"""
 
 
 def formatted(text, properties):
@@ -22,17 +40,13 @@ def formatted(text, properties):
 
 def wait_for_marks(page, *words):
     def marked():
-        return page.evaluate(f"{_MARKED}.map(String).sort()")
+        return sorted(word for word, _ in page.evaluate(_MARKED))
 
     wait_for(page, lambda: marked() == sorted(words), f"marks on {words}")
 
 
 def right_click(page, word):
-    box = page.evaluate(
-        f"word => {_MARKED}.find(each => String(each) === word).getBoundingClientRect().toJSON()",
-        word,
-    )
-    page.mouse.click(box["x"] + box["width"] / 2, box["y"] + box["height"] / 2, button="right")
+    page.mouse.click(*dict(page.evaluate(_MARKED))[word], button="right")
 
 
 class SpellingTests(DocumentJourney):

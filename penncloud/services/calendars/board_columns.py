@@ -35,7 +35,7 @@ class NoSuchColumn(PennCloudError):
     """The board has no column with this ID."""
 
 
-class Column(Stored, frozen=True):
+class BoardColumn(Stored, frozen=True):
     """A column. A default column has no `name` until it is renamed, so that it is translated."""
 
     id: str
@@ -46,12 +46,16 @@ class Column(Stored, frozen=True):
         return self.name or _DEFAULT_NAMES.get(self.id, self.id)
 
 
-def columns_of(view: CalendarView[Read]) -> list[Column]:
+def columns_of(view: CalendarView[Read]) -> list[BoardColumn]:
     stored = view.collection.properties.get(BOARD_COLUMNS)
-    return decode_json(stored.encode(), list[Column]) if stored else [*map(Column, _DEFAULT_NAMES)]
+    return (
+        decode_json(stored.encode(), list[BoardColumn])
+        if stored
+        else [*map(BoardColumn, _DEFAULT_NAMES)]
+    )
 
 
-def position_of(columns: Sequence[Column], column_id: str) -> int:
+def position_of(columns: Sequence[BoardColumn], column_id: str) -> int:
     """Return the index of a column. Raises NoSuchColumn."""
     for position, column in enumerate(columns):
         if column.id == column_id:
@@ -70,9 +74,9 @@ class BoardColumns:
 
     async def add(self, view: CalendarView[Edit], name: str, column_id: str = "") -> str:
         """Add a column before the last one, unless one has this ID already. Return the ID."""
-        column = Column(column_id or view.environment.entropy(6).hex(), _checked(name))
+        column = BoardColumn(column_id or view.environment.entropy(6).hex(), _checked(name))
 
-        def change(columns: list[Column]) -> None:
+        def change(columns: list[BoardColumn]) -> None:
             if any(each.id == column.id for each in columns):
                 return
             if len(columns) >= MAX_COLUMNS:
@@ -89,7 +93,7 @@ class BoardColumns:
     ) -> None:
         """Rename a column, or move it to an index. None changes nothing."""
 
-        def change(columns: list[Column]) -> None:
+        def change(columns: list[BoardColumn]) -> None:
             old = position_of(columns, column_id)
             if name is not None:
                 columns[old] = replace(columns[old], name=_checked(name))
@@ -103,7 +107,7 @@ class BoardColumns:
     async def remove(self, view: CalendarView[Edit], column_id: str) -> None:
         """Delete a column. Its tasks are not written, and appear in the first column."""
 
-        def change(columns: list[Column]) -> None:
+        def change(columns: list[BoardColumn]) -> None:
             position = position_of(columns, column_id)
             if position == len(columns) - 1 or len(columns) == 2:
                 raise BadCollection(
@@ -115,7 +119,7 @@ class BoardColumns:
 
     @retry_on_conflict
     async def _change(
-        self, view: CalendarView[Edit], change: Callable[[list[Column]], None]
+        self, view: CalendarView[Edit], change: Callable[[list[BoardColumn]], None]
     ) -> None:
         if not view.shows_tasks:
             raise NotAllowed(tr("guests cannot change boards outside their groups"))

@@ -18,7 +18,12 @@ from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.rights import Edit, Read
-from penncloud.services.calendars.board_columns import IN_PROGRESS, Column, columns_of, position_of
+from penncloud.services.calendars.board_columns import (
+    IN_PROGRESS,
+    BoardColumn,
+    columns_of,
+    position_of,
+)
 from penncloud.services.calendars.ical.cards import Place, order_between, place_of, placed
 from penncloud.services.calendars.ical.todo_details import parent_of
 from penncloud.services.calendars.ical.todos import completed_s
@@ -48,7 +53,7 @@ class Board:
     `lacks_open` and `lacks_done` tell that the list has more such tasks than a board shows.
     """
 
-    columns: Sequence[Column]
+    columns: Sequence[BoardColumn]
     cards: Mapping[str, Sequence[Card]]
     lacks_open: bool
     lacks_done: bool
@@ -74,7 +79,7 @@ async def read_board(view: CalendarView[Read]) -> Board:
     )
 
 
-def column_of(task: Task, columns: Sequence[Column]) -> Column:
+def column_of(task: Task, columns: Sequence[BoardColumn]) -> BoardColumn:
     return columns[-1] if task.is_done else _open_column(task, columns)
 
 
@@ -127,7 +132,7 @@ async def move_card(
     return [Step(view.key, name, item.etag, placed(task.item.content, old_place).data)]
 
 
-def _open_column(task: Task, columns: Sequence[Column]) -> Column:
+def _open_column(task: Task, columns: Sequence[BoardColumn]) -> BoardColumn:
     by_id = {column.id: column for column in columns[:-1]}
     column_id = place_of(task.item.content).column
     if not column_id and task.component.word("STATUS") == "IN-PROCESS":

@@ -13,8 +13,9 @@ from attrs import evolve
 
 from penncloud.platform.i18n import account_name, speaking, tr, translate
 from penncloud.services.base.concurrency import retry_on_conflict
-from penncloud.services.base.declarations import ExportedFile
+from penncloud.services.base.declarations import ExportedFile, json_file
 from penncloud.services.base.rights import Manage
+from penncloud.services.calendars.board_columns import columns_of
 from penncloud.services.calendars.calendars import (
     FEATURE,
     MAX_TITLE_CHARACTERS,
@@ -90,7 +91,11 @@ async def exported_files(calendars: Calendars, owner: str) -> AsyncIterator[Expo
         return name
 
     for view in await _with_own_objects(calendars, owner):
-        yield ExportedFile(unique(file_name(view)), with_losses(as_file(view), view.stored()))
+        name = unique(file_name(view))
+        yield ExportedFile(name, with_losses(as_file(view), view.stored()))
+        if BOARD_COLUMNS in view.collection.properties:
+            columns = [{"id": each.id, "name": each.title} for each in columns_of(view)]
+            yield json_file(f"{name.removesuffix('.ics')} board.json", columns)
     async for view in calendars.visited(owner):
         if [each.uid async for each in _private_events(view, owner)]:
             title = f"Private events in {view.owner}"

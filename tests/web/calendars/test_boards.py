@@ -3,6 +3,8 @@
 import json
 import re
 from decimal import Decimal
+from io import BytesIO
+from zipfile import ZipFile
 
 from hypothesis import given, settings, strategies
 from twisted.internet.defer import Deferred, gatherResults
@@ -197,6 +199,16 @@ class ColumnTests(BoardCase):
         ):
             refusal = await self.ada.refusal(method, f"{BOARD}/columns{path}", body)
             self.assertEqual(refusal, (409, "bad_column"), (method, path))
+
+    async def test_columns_are_exported_and_go_to_a_new_owner(self):
+        await self.ada.call("PATCH", f"{BOARD}/columns/todo", {"name": "Ideas"})
+        pieces = [piece async for piece in self.cloud.exports.zip("ada", actor="admin")]
+        archive = ZipFile(BytesIO(b"".join(pieces)))
+        [name] = [each for each in archive.namelist() if each.endswith(" board.json")]
+        self.assertEqual(json.loads(archive.read(name))[0], {"id": "todo", "name": "Ideas"})
+        await self.cloud.feature(CalendarsFeature).hand_over("ada", "grace")
+        views = await self.cloud.calendars.owned_by("grace")
+        self.assertIn("Ideas", [board_columns.columns_of(each)[0].title for each in views])
 
     async def test_concurrent_changes_of_columns_merge(self):
         columns = board_columns.BoardColumns(self.cloud.calendars.collections)

@@ -186,7 +186,8 @@ export class Marks {
     if (this.#isStale || marks.length !== this.#shown.length || marks.some((each, index) => each !== this.#shown[index])) {
       this.#isStale = false;
       this.#shown = marks;
-      this.#engine.setHighlights(NAME, marks, { kind: "spelling", color: "transparent" });
+      // The library's own `kind: "spelling"` makes each keystroke up to 50% slower.
+      this.#engine.setHighlights(NAME, marks, { className: "misspelled" });
     }
   }
 

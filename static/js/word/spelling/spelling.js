@@ -139,7 +139,8 @@ export class Spelling {
     /** @param {string} text */
     const remark = (text) => Object.assign(newButton(text, () => {}), { disabled: true });
     this.#mark = mark;
-    Object.assign(anchor.style, { position: "fixed", left: `${left}px`, top: `${top}px`, height: `${height}px` });
+    this.#menu.ariaLabel = tr("Suggestions for “{word}”", { word: mark.mistake.word });
+    Object.assign(anchor.style, { left: `${left}px`, top: `${top}px`, height: `${height}px` });
     list.replaceChildren(remark(tr("Loading…")));
     openMenu(this.#menu, anchor);
     const suggestions = await this.#marks.suggestionsFor(mark);
@@ -181,7 +182,6 @@ export class Spelling {
     const items = this.#dictionary.words.sort(new Intl.Collator(region).compare).map((word) => {
       const [item, button] = [document.createElement("li"), newButton(tr("Remove"), () => this.#remove(word))];
       Object.assign(button, { className: "quiet small", ariaLabel: tr("Remove {name}", { name: word }) });
-      item.style.justifyContent = "space-between";
       item.append(Object.assign(document.createElement("bdi"), { textContent: word }), button);
       return item;
     });

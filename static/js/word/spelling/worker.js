@@ -16,7 +16,7 @@ async function download(path) {
 const downloadFolder = (folder) => Promise.all([download(`${folder}/affixes.txt`), download(`${folder}/words.txt`)]);
 
 const proofreader = new Proofreader(async (name) => {
-  const [hunspell, files] = await Promise.all([import("../../../vendor/spelling/dist/Hunspell.js"), filesOf(name, downloadFolder)]);
+  const [hunspell, files] = await Promise.all([import("../../../vendor/spelling/dist/hunspell.mjs"), filesOf(name, downloadFolder)]);
   return hunspell.createHunspellFromStrings(...files);
 });
 
