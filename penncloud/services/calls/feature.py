@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.declarations import Feature
+from penncloud.services.base.findings import Finding
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.notifications import Source
 from penncloud.services.base.parts import Part
@@ -45,6 +46,9 @@ class CallsFeature(Feature):
 
     def notification_source(self) -> Source:
         return self._ringing
+
+    async def findings(self) -> list[Finding]:
+        return await self.relays.findings()
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
         return {EXPIRY: self.calls.expire, RINGING: self._ringing.settle}
