@@ -215,6 +215,7 @@ def observe(world, client):
     yield View("lists of files", [client.get(each) for each in lists])
     yield View("trash of files", [_trash(client, owner) for owner in (client.actor, TEAM)])
     yield from search(client, "file", names)
+    yield View("filtered search", client.get("/file/search?q=after:2000"))
     if client.has_account:
         listings = client.crawl("/dav/", r"href>([^<]+/)<", "PROPFIND")
         paths = sorted(set(re.findall(r"href>/dav([^<]+[^/])<", "".join(listings.values()))))
