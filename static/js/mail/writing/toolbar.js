@@ -72,7 +72,7 @@ export function connectToolbar(toolbar, editor) {
     button.onclick = () => (button.name in TOOLS ? TOOLS[button.name](editor, button) : editor.format(button.name));
     button.onmousedown = (event) => event.preventDefault(); // The text keeps its selection.
   }
-  useShortcutKeys(editor.root);
+  useShortcutKeys(editor.root.parentElement); // On its own element, Squire is the first to get each key.
   for (const [key, name] of Object.entries(KEYS)) {
     editor.setKeyHandler(CONTROL + key, (/** @type {Editor} */ _, /** @type {Event} */ event) => {
       event.preventDefault();
