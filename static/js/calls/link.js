@@ -11,6 +11,8 @@ const DISCONNECTED_MS = 500;
 // For the first round that does not connect. Each further one gets more time, up to the maximum.
 const ROUND_MS = 6000;
 const MAX_ROUND_MS = 20_000;
+// A relay ends a connection 10 minutes after its credentials were issued.
+const RENEWAL_MS = 300_000;
 // What one person uploads to all others together, in bit/s.
 const BUDGETS = { video: 1_500_000, screen: 2_500_000 };
 const MAX_CAMERA_BITRATE = 900_000;
@@ -18,7 +20,7 @@ const MAX_CAMERA_BITRATE = 900_000;
 /** @typedef {(typeof KINDS)[number]} Kind */
 /** @typedef {Record<Kind, MediaStreamTrack | null>} Tracks */
 /** @typedef {{ round: string, description: RTCSessionDescriptionInit | null, candidates: RTCIceCandidateInit[] }} Signal */
-/** @typedef {{ connection: RTCPeerConnection, own: Signal, addedCandidates: number }} Round */
+/** @typedef {{ connection: RTCPeerConnection, own: Signal, addedCandidates: number, began: number }} Round */
 /**
  * @typedef {object} Surroundings
  * @property {() => RTCIceServer[]} relays
@@ -27,6 +29,15 @@ const MAX_CAMERA_BITRATE = 900_000;
  * @property {(text: string) => Promise<unknown>} send
  * @property {() => void} changed is called when `tracks`, `isConnected` or `hasFailed` may have changed
  */
+
+/** @param {RTCPeerConnection} connection */
+async function isRelayed(connection) {
+  const report = await connection.getStats();
+  // Firefox marks the pair that is in use, and Chromium names it in the transport.
+  const pair = [...report.values()].find((each) => each.selected || each.selectedCandidatePairId);
+  const local = report.get((report.get(pair?.selectedCandidatePairId) ?? pair)?.localCandidateId);
+  return local?.candidateType === "relay" || Boolean(local?.relayProtocol);
+}
 
 export class Link {
   #offers;
@@ -101,6 +112,16 @@ export class Link {
     }, delayMs);
   }
 
+  /** Replace a relayed connection before its credentials expire. A direct one needs none. @param {Round} round */
+  #renewLater({ connection, began }) {
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(async () => {
+      if (this.#offers && (await isRelayed(connection)) && !this.#isClosed) {
+        this.#retryAfter(0);
+      }
+    }, began + RENEWAL_MS - performance.now());
+  }
+
   /** @param {string} name */
   #begin(name) {
     if (this.#latest !== this.#active) {
@@ -108,7 +129,7 @@ export class Link {
     }
     const connection = new RTCPeerConnection({ iceServers: this.#around.relays(), bundlePolicy: "max-bundle" });
     /** @type {Round} */
-    const round = { connection, own: { round: name, description: null, candidates: [] }, addedCandidates: 0 };
+    const round = { connection, own: { round: name, description: null, candidates: [] }, addedCandidates: 0, began: performance.now() };
     connection.addEventListener("icecandidate", ({ candidate }) => {
       if (candidate?.candidate) {
         round.own.candidates.push(candidate.toJSON());
@@ -129,7 +150,7 @@ export class Link {
         this.#active = round;
       }
       this.#failedRounds = 0;
-      clearTimeout(this.#timer);
+      this.#renewLater(round);
     } else if (round === this.#active && !this.#failedRounds) {
       // Browsers take half a minute to go from "disconnected" to "failed".
       this.#retryAfter(DISCONNECTED_MS);
