@@ -64,8 +64,7 @@ async def is_hidden(
     if user == trashed.owner:
         return False
     if original is None:
-        # Nothing tells whether a series that is gone had become private.
-        return bool(keys_of(trashed)) or is_private(trashed, user)
+        return is_private(trashed, user)
     if original.author not in ("", user) or original.calendar_id not in readable:
         return True
     if not is_private(trashed, user):

@@ -164,6 +164,8 @@ class CalendarBin(CollectionBin):
         items = []
         for each in entries:
             original = originals.get(each.key)
+            if original is None and keys_of(each):
+                continue  # Its series is gone, so it cannot be restored.
             if not await is_hidden(trash, user, each, original, readable):
                 items.append(_item(place, each, present_title(each, original)))
             elif place.can_manage:
