@@ -20,10 +20,10 @@ class MailedVisitor(NamedTuple):
 
 class BookingVisitors(Protocol):
     async def visitor(self, owner: str, uid: str, address: str) -> MailedVisitor | None:
-        """Return the visitor of a booking with `owner`, or None if the address is somebody else's."""
+        """Return the visitor of a booking at a page that `owner` has or manages, if the address is theirs."""
 
-    async def expect_change(self, owner: str) -> None:
-        """Prepare for a change of a booking's event, which can move its reminder."""
+    async def expect_change(self, owner: str, event: CalendarObject) -> None:
+        """Prepare for a change of a booking in a calendar of `owner`, which can move its reminder."""
 
 
 def without_visitor(data: bytes) -> bytes:

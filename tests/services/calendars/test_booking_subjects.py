@@ -151,6 +151,18 @@ class SubjectTests(BookingCase):
         self.assertIn("is canceled", (await self.texts())[0])
         self.assertEqual((await self.visits.open("ada", secret)).state, "canceled")
 
+    async def test_the_visitors_of_a_deleted_owner_are_told_while_the_data_is_kept(self):
+        await self.book(await self.page("bob"), 9)
+        await self.wait(600)
+        await self.cloud.deletions.start("bob", actor="root")
+        await self.wait(600)
+        [mail] = await self.texts()
+        self.assertIn("not available", mail)
+        await self.cloud.deletions.cancel("bob", actor="root")
+        await self.wait(600)
+        [mail] = await self.texts()
+        self.assertIn("available again", mail)
+
     async def test_the_bookings_of_a_group_outlast_their_host(self):
         page = await self.page(calendar="lab~default", room="microscope")
         first, second, third = [await self.book(page, hour) for hour in (9, 10, 11)]
@@ -307,6 +319,36 @@ class FirstWeekTests(BookingCase):
             await self.wait(7 * 3600)
         self.assertEqual(["lee@" in x["to"] for x in await self.sent()], [True])
 
+    async def check_booking_moves_from(self, source, target):
+        page = await self.page(calendar=source, reminder_hours=24)
+        secret = await self.book(page, 11)
+        await self.wait(at(-24) - self.environment.now())
+        view, item = (await self.visits.open(page.owner, secret)).event
+        other = await self.calendars.open("ada", target)
+        await other.put(item.name, item.content)  # This is how apps move an event.
+        await view.delete(item.name)
+        await self.wait(600)
+        start, end = (datetime.fromtimestamp(at(each), UTC) for each in (9, 10))
+        await self.feature.editor.update(other, item.name, EventFields(start=start, end=end))
+        [update] = await self.texts()
+        self.assertRegex(update, r"(?s)6:00.*Asia/Tokyo.*/booking/")
+        await self.wait(8.7 * 3600)
+        self.assertEqual(await self.texts(), [])
+        await self.wait(0.3 * 3600)
+        [reminder] = await self.texts()
+        self.assertRegex(reminder, r"(?s)Reminder.*6:00.PM.*Asia/Tokyo")
+
+    async def test_the_mails_follow_a_booking_into_the_calendar_of_a_group(self):
+        await self.check_booking_moves_from("default", "lab~default")
+
+    async def test_the_mails_follow_a_booking_out_of_the_calendar_of_a_group(self):
+        await self.check_booking_moves_from("lab~default", "default")
+
+    async def test_the_host_learns_why_the_link_in_the_event_does_not_open(self):
+        link = await self.book_as("bob", await self.page(), 9)
+        with self.assertRaisesRegex(NoSuchBooking, "Only the person who has booked"):
+            await self.visits.open("ada", link, "ada")
+
     async def test_what_the_previous_release_would_misread_waits_for_the_finalization(self):
         self.table = MemoryTable()
         self.cloud = Cloud(self.table, self.environment, Cluster(quota_gb=0))
@@ -342,3 +384,13 @@ class TrashTests(TrashCase):
         [series] = [x for x in await self.bin.items("ada", 9, None) if x.label == "Event"]
         await self.bin.remove("ada", series.key)
         self.assertEqual(await self.titles(), ["Choir"])
+
+    async def test_an_occurrence_whose_series_is_already_gone_is_not_listed(self):
+        view, item = await self.calendars.open("ada"), await self.add("Therapy", WEEKLY)
+        await self.feature.editor.delete(view, item.name, key="20270315T090000Z", scope="this")
+        await self.wait(60)
+        await self.delete("ada", "Therapy")
+        self.assertEqual(await self.titles(), ["Therapy", "Therapy"])
+        trash = self.calendars.collections.trash("ada")
+        await trash.remove(await trash.latest(view.collection.id, 1))  # as release 0.8 did
+        self.assertEqual(await self.titles(), [])

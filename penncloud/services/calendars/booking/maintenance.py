@@ -22,7 +22,7 @@ from penncloud.services.calendars.booking.rows import (
     Booking,
     BookingNews,
 )
-from penncloud.services.calendars.booking.subjects import Subjects
+from penncloud.services.calendars.booking.subjects import Subjects, is_booking
 from penncloud.services.calendars.booking.visits import Visit, Visits, for_user
 from penncloud.services.calendars.calendars import FEATURE
 from penncloud.services.calendars.cells import CALENDAR_ROWS
@@ -31,7 +31,14 @@ from penncloud.services.calendars.ical.rules import TooManyRepetitions
 from penncloud.services.calendars.ical.times import DAY_S
 from penncloud.services.calendars.notifications import INVITATION, problem_key
 from penncloud.services.calendars.scheduling import texts
-from penncloud.services.calendars.view import STAMP, NoSuchObject, ShownOccurrence, event_url
+from penncloud.services.calendars.view import (
+    STAMP,
+    BusyTimes,
+    CalendarView,
+    NoSuchObject,
+    ShownOccurrence,
+    event_url,
+)
 from penncloud.services.collections.collections import NoSuchCollection
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import find_identity
@@ -92,7 +99,7 @@ class BookingMaintenance:
     async def _tell_of_absence(self, owner: str) -> None:
         """Tell the visitors of coming bookings that their host is disabled, or is back."""
         account = await self._common.accounts.get(owner)
-        if account is None or account.is_leaving:  # A deletion cancels or transfers the events.
+        if account is None or account.new_owner:  # The new owner takes over the events.
             return
         row = CALENDAR_ROWS.open(self._common.table, owner)
         async for record in row.scan(BOOKINGS):
@@ -112,14 +119,14 @@ class BookingMaintenance:
         if not longest_s:
             return []
         times = [now + DAY_S]
-        for view in await self._feature.calendars.owned_by(owner):
+        for view in await self._calendars_with_bookings(owner):
             coming: list[ShownOccurrence] = []
             if view.can_write and view.collection.count:
-                with suppress(TooManyRepetitions):
+                with suppress(TooManyRepetitions, NoSuchCollection):
                     coming = await view.occurrences(now, now + longest_s + DAY_S)
             for each in coming:
                 page = known.page_of(each.item.uid)
-                if page is None or not page.settings.reminder_hours:
+                if page is None or not page.settings.reminder_hours or not is_booking(each.item):
                     continue
                 due_s = each.start_s - 3600 * page.settings.reminder_hours
                 # An invitation that was sent since then is reminder enough.
@@ -129,6 +136,16 @@ class BookingMaintenance:
                 elif invited_s < due_s:
                     await self._remind(owner, each)
         return times
+
+    async def _calendars_with_bookings(self, owner: str) -> list[CalendarView[BusyTimes]]:
+        """Return an owner's calendars, and those to which the hosts can have moved a booking."""
+        calendars, table = self._feature.calendars, self._common.table
+        views: list[CalendarView[BusyTimes]] = [*await calendars.owned_by(owner)]
+        hosts = {each.value.host async for each in CALENDAR_ROWS.open(table, owner).scan(BOOKINGS)}
+        for host in sorted(hosts):
+            if await find_identity(table, name_of(host)) == host:
+                views += [x for x in await calendars.of(name_of(host)) if x.owner != owner]
+        return views
 
     async def _remind(self, owner: str, shown: ShownOccurrence) -> None:
         booking_id, booking = await self._visits.find(owner, shown.item.uid) or ("", None)

@@ -44,6 +44,7 @@ from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.components import Property
 from penncloud.services.calendars.ical.fields import visitor_language
 from penncloud.services.calendars.ical.locations import location_of
+from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.scheduling.bindings import has_changed_hands
 from penncloud.services.calendars.scheduling.participants import (
     FAILED,
@@ -64,12 +65,15 @@ from penncloud.services.identity.accounts import find_identity, is_valid_name
 from penncloud.services.identity.renamed_users import shown_name
 
 _FOR_USER: Final = "user"
+_FOR_SOMEBODY_ELSE: Final = tr(
+    "Only the person who has booked can use this link. As the host, change the event in your calendar."
+)
 _DIGEST: Final = re.compile("[0-9a-f]{32}")
 
 
 class NoSuchBooking(PennCloudError):
-    def __init__(self) -> None:
-        super().__init__(tr("This link has expired, or it is incomplete."))
+    def __init__(self, reason: str = "") -> None:
+        super().__init__(reason or tr("This link has expired, or it is incomplete."))
 
 
 class LoginNeeded(PennCloudError):
@@ -218,14 +222,28 @@ class Visits(BookingVisitors):
         )
 
     async def visitor(self, owner: str, uid: str, address: str) -> MailedVisitor | None:
+        owner = await self._page_owner(owner, uid)
         booking_id, booking = await self.find(owner, uid) or ("", None)
         if booking is None or booking.visitor != digest(address):
             return None
         url = "" if booking.is_link_ended else await self.url(owner, booking_id)
         return MailedVisitor(ZoneInfo(booking.time_zone), url)
 
-    async def expect_change(self, owner: str) -> None:
+    async def expect_change(self, owner: str, event: CalendarObject) -> None:
+        host = self._common.renamed.key(organizer_of(event).rpartition("@")[0])
+        if is_valid_name(host) and not await self._has_page(owner, event.uid):
+            owner = await self._page_owner(host, event.uid)  # An app has moved the event.
         await self._common.jobs.expect_change(MAINTENANCE, owner)
+
+    async def _has_page(self, owner: str, uid: str) -> bool:
+        return any(uid.startswith(uid_prefix(each)) for each in await self._pages.owned_by(owner))
+
+    async def _page_owner(self, host: str, uid: str) -> str:
+        """Return the group at whose page an event was booked, if `host` manages it, or else `host`."""
+        if await self._has_page(host, uid) or not await self._common.accounts.exists(host):
+            return host
+        pages = await self._pages.of(host)
+        return next((each.owner for each in pages if uid.startswith(uid_prefix(each))), host)
 
     async def _open_with_proof(self, owner: str, booking_id: str, proof: str, user: str) -> Visit:
         if not _DIGEST.fullmatch(booking_id):
@@ -246,7 +264,7 @@ class Visits(BookingVisitors):
         self, owner: str, booking_id: str, booking: Booking, user: str
     ) -> Visit:
         if not booking.user or await find_identity(self._common.table, user) != booking.user:
-            raise NoSuchBooking
+            raise NoSuchBooking(_FOR_SOMEBODY_ELSE)
         return await self.confirmed(owner, booking_id, booking)
 
     async def _signature(self, owner: str, booking_id: str) -> str:

@@ -196,7 +196,7 @@ class Scheduling:
         await self.notes_rights.prepare(change)
         note_assignment(change, self._common)
         if change.new and change.new.uid.startswith(BOOKING_PREFIX) and INVITED not in change.notes:
-            await self._common.offered(BookingVisitors).expect_change(change.view.owner)
+            await self._common.offered(BookingVisitors).expect_change(change.view.owner, change.new)
 
     async def _prepare_messages(self, change: Change) -> None:
         view, notes = change.view, change.notes
