@@ -17,6 +17,8 @@ from penncloud.lb.site import (
     redirect,
     requested_host,
 )
+from penncloud.lb.turn import SharedChannel
+from penncloud.platform.addresses import is_loopback, local_address
 from penncloud.platform.config import Lb
 from penncloud.platform.connections.connection_table import ConnectionTable
 from penncloud.platform.environment import Environment
@@ -49,6 +51,12 @@ class BalancerSite(ClientSite):
         super().__init__(root, reactor=reactor, connections=connections)
         self._role = role
         self._trusted_proxies = TrustedProxies(role.trusted_proxies)
+
+    def protocol(self) -> ClientChannel:  # type: ignore[override]
+        role = self._role
+        if not role.turn_port or is_loopback(role.host):
+            return super().protocol()
+        return SharedChannel((local_address(role.host), role.turn_port))
 
     def create_request(self, channel: ClientChannel, head: Head) -> ClientRequest:
         if needs_encryption(channel, head) and channel.address not in self._trusted_proxies:

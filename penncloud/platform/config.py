@@ -256,6 +256,7 @@ class Lb(Role, frozen=True, kw_only=True):
     tls_key: str = ""
     clear_port: int = 0
     plain_port: int = 0
+    turn_port: int = 3478
     mode: Literal["proxy", "redirect"] = "proxy"
     trusted_proxies: list[str] = msgspec.field(default_factory=list)
     imap_port: int = 0

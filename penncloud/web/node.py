@@ -183,6 +183,8 @@ class HttpNode:
         with skipping_lost():
             await _when_available(self._environment, self.cloud.set_up_if_new)
         with skipping_lost():
+            await _when_available(self._environment, self.cloud.settings.hold_back_calls)
+        with skipping_lost():
             await ensure_admin(self.cloud, self._cluster, self._role)
         if not (self.cloud.is_private and self._may_be_private):
             await _when_available(self._environment, lambda: mark_demo_users(self.cloud.accounts))

@@ -265,20 +265,28 @@ class ClientChannel(BatchedTimeoutMixin, UpgradeHook, Protocol):
         self.resume_client()
 
     def upgrade(self, protocol: Any) -> None:
-        """Hand the connection to another protocol, which needs its own timeouts and flow control."""
-        self._successor = protocol
-        self.idle_timeout.close()
-        self._stop_send_deadline()
-        self._is_send_buffer_full = False
-        self.transport.unregisterProducer()
-        self.transport.resumeProducing()
-        self._update_silence()
+        """Like `hand_over`, as the response to the current request."""
+        self._leave_http(protocol)
         request = self.requests[0]
         request.is_upgraded, request.startedWriting, request.code = True, True, 101
         request.response_ended()
         if self._buffer and not self._is_reading:
             self._wait_for_turn()
         protocol.makeConnection(self.transport)
+
+    def hand_over(self, protocol: Any) -> None:
+        """Hand the connection to another protocol, which needs its own timeouts and flow control."""
+        self._leave_http(protocol)
+        protocol.makeConnection(self.transport)
+
+    def _leave_http(self, successor: Any) -> None:
+        self._successor = successor
+        self.idle_timeout.close()
+        self._stop_send_deadline()
+        self._is_send_buffer_full = False
+        self.transport.unregisterProducer()
+        self.transport.resumeProducing()
+        self._update_silence()
 
     def requestDone(self, request: Any) -> None:
         self.requests.remove(request)

@@ -1,11 +1,43 @@
-"""Tells browsers through which relays they can connect."""
+"""Tells browsers through which relays they can connect.
+
+A relay passes data only among its own allocations, so two browsers need the same machine. That is why they
+get the addresses of several machines beside the cloud's name, which may lead each to another one.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from functools import lru_cache, partial
+from hashlib import sha256
+from typing import Final
+
 import msgspec
 
+from penncloud.platform.addresses import ip_version, is_loopback, url_host
+from penncloud.platform.dns.lookups import host_addresses
+from penncloud.platform.scheduling.cached_call import CachedCall
+from penncloud.platform.turn_credentials import Ticket
+from penncloud.rpc.errors import RpcError
+from penncloud.services.base.findings import Finding
+from penncloud.services.base.signed_tokens import SignedTokens
 from penncloud.services.calls.rooms import Room
+from penncloud.services.cluster.relay_reports import (
+    RelayReport,
+    read_relays,
+    read_secret,
+    relay_findings,
+)
 from penncloud.services.common import Common
+from penncloud.store.table import Unavailable
+
+# The relay ends an allocation with its credentials, so a browser has to replace its connection earlier.
+CREDENTIALS_S: Final = 600
+# Each further machine costs every connection two allocations.
+MAX_MACHINES: Final = 3
+_KEPT_S: Final = 10.0
+_PATIENCE_S: Final = 1.0
+_MAX_NAMES: Final = 16
 
 
 class IceServer(msgspec.Struct, frozen=True):
@@ -19,7 +51,65 @@ class IceServer(msgspec.Struct, frozen=True):
 class Relays:
     def __init__(self, common: Common) -> None:
         self._common = common
+        self._tokens = SignedTokens(common.table, common.environment)
+        self._working: list[RelayReport] = []
+        self._reading = CachedCall(common.environment.reactor, self._read_working)
+        self._lookup_of = lru_cache(_MAX_NAMES)(self._create_lookup)
 
     async def for_peer(self, room: Room, peer_id: str, host: str) -> list[IceServer]:
         """Return the relays with new credentials. `host` is the browser's name for the cloud."""
-        return []
+        await self._reading.refresh(_KEPT_S, _PATIENCE_S)
+        reports = self._working
+        if not reports:
+            return []
+        host = host.strip("[]")
+        addresses = await self._addresses_of(host) if len(reports) > 1 else []
+        secret = await read_secret(self._tokens)
+        expires_at = int(self._common.environment.now()) + CREDENTIALS_S
+
+        ticket = Ticket.issue(secret, room.user or f"visitor {peer_id}", expires_at, room.name)
+        urls = relay_urls(reports, host, addresses, room.name)
+        return [IceServer(urls, ticket.username, ticket.password(secret))]
+
+    async def findings(self) -> list[Finding]:
+        return relay_findings(await self._read_reports())
+
+    async def _read_reports(self) -> Mapping[str, RelayReport]:
+        directory = self._common.directory
+        return {} if directory is None else await read_relays(directory)
+
+    async def _read_working(self) -> None:
+        with suppress(Unavailable, RpcError):
+            reports = await self._read_reports()
+            self._working = [each for each in reports.values() if each.is_working]
+
+    def _create_lookup(self, host: str) -> CachedCall[list[str]]:
+        reactor = self._common.environment.reactor
+        return CachedCall(reactor, partial(host_addresses, reactor, host))
+
+    async def _addresses_of(self, host: str) -> list[str]:
+        lookup = self._lookup_of(host)
+        await lookup.refresh(_KEPT_S, _PATIENCE_S)
+        return lookup.outcome if isinstance(lookup.outcome, list) else []
+
+
+def relay_urls(
+    reports: Sequence[RelayReport], host: str, addresses: Sequence[str], room: str
+) -> list[str]:
+    """Return the URLs (RFC 7064, 7065) for a browser that knows the cloud as `host`, with `addresses`."""
+    first = next((each for each in reports if each.host == host), reports[0])
+    # Round-robin DNS knows the public addresses of machines behind a NAT, as on EC2.
+    public = [each for each in addresses if ip_version(each) == 4] or addresses
+    if len(public) > 1:
+        machines = [(each, first.port) for each in public]
+    elif len(reports) > 1:
+        machines = [(each.host, each.port) for each in reports if not is_loopback(each.host)]
+    else:
+        machines = []
+    machines.sort(key=lambda each: sha256(f"{room} {each}".encode()).digest())
+    urls = [f"stun:{url_host(host)}:{first.port}"]
+    for name, port in dict.fromkeys([(host, first.port), *machines[:MAX_MACHINES]]):
+        urls += [f"turn:{url_host(name)}:{port}?transport={each}" for each in ("udp", "tcp")]
+    if first.https_port:
+        urls.append(f"turns:{url_host(host)}:{first.https_port}?transport=tcp")
+    return urls

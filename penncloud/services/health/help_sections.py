@@ -80,6 +80,7 @@ SECTIONS: Final = {
     "backup_plan:future": "running/repair#the-system-clock-is-wrong",
     "backup_plan:holes": "running/damaged-disks#backups-until-you-recover",
     "backup_plan:unconfirmed": "running/backup#confirm-a-backup-plan-from-the-admin-console",
+    "calls": "running/calls#troubleshoot-the-relay",
     "cluster": "running/configure#change-the-configuration",
     "cluster:DNS": "running/dns",
     "cluster:floating address": "running/machines#set-up-a-floating-ip-address",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import math
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from typing import Annotated, Any, ClassVar, Final, Literal, get_args
 
 from msgspec.structs import replace
@@ -169,6 +169,9 @@ _PARTS: Final = SETTINGS_ROW.column(
     json_of(dict[str, bool]),
     "whether parts are on, where the console differs from `disabled_parts`",
 )
+_KNOWS_CALLS: Final = SETTINGS_ROW.column(
+    "knows-calls", json_of(bool), "whether the cloud began with calls, or has turned them off once"
+)
 HAS_APPLICATIONS: Final = SETTINGS_ROW.column(
     "has-applications", json_of(bool), "whether users can log in to any application"
 )
@@ -274,7 +277,25 @@ class CloudSettings:
     async def set_up_new_cloud(self) -> None:
         """Store the defaults that apply only to a new installation, and not to an upgraded one."""
         await self._row.update(_GUESTS, lambda old: old or "users")
+        await self._row.put(_KNOWS_CALLS, True)
         await self._read()
+
+    @retry_on_conflict
+    async def hold_back_calls(self) -> None:
+        """Turn calls off, once, in a cloud that is older than they are. Their relay opens a new port."""
+        found = await self._row.load((_KNOWS_CALLS, _PARTS))
+        if not found[_KNOWS_CALLS].value_or(False):
+            switched = {**found[_PARTS].value_or({}), "calls": False}
+            await self._row.mutate(
+                [*found[_PARTS].replace(switched), *found[_KNOWS_CALLS].replace(True)]
+            )
+            self._note_switches(switched)
+
+    async def may_relay_calls(self, configured_off: Collection[str]) -> bool:
+        """Return whether calls are on. Unlike `Parts`, this is right also before `hold_back_calls`."""
+        found = await self._row.load((_KNOWS_CALLS, _PARTS))
+        is_on = found[_PARTS].value_or({}).get("calls", "calls" not in configured_off)
+        return is_on and found[_KNOWS_CALLS].value_or(False)
 
     async def read_renamed(self) -> RenamedUsers:
         """Return `renamed` after reading it afresh."""
