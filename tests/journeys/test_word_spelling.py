@@ -92,6 +92,7 @@ class SpellingTests(DocumentJourney):
         text = re.sub("<.*?>", "", stored.decode())
         self.assertIn("We receive Okonkwo. Teh unfinisHaustürschlüssel Fehler", text)
         page.reload()
+        wait_for_state(page, "saved")
         wait_for_marks(page, "Teh", "unfinis")
         page.get_by_role("button", name="Spelling", exact=True).click()
         page.get_by_role("button", name="Personal dictionary", exact=True).click()
