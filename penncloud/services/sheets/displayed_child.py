@@ -5,13 +5,19 @@ The result is JSON: the visible sheets that have cells, as `displayed_sheets.Dis
 
 from __future__ import annotations
 
+from typing import Final
+
 import msgspec
 
 from penncloud.platform.i18n import reader_locale
+from penncloud.services.previews.office_format_codes import built_in_code
 from penncloud.services.previews.office_numbers import format_number, format_text
 from penncloud.services.sheets.child import perform
-from penncloud.services.sheets.model import Cell, Content, Workbook
+from penncloud.services.sheets.model import SHORT_DATE, SHORT_DATE_TIME, Cell, Content, Workbook
 from penncloud.services.sheets.protocol import Request
+
+# The `numFmtId` of the formats that stand for the date of the reader's region.
+_REGIONAL_FORMATS: Final = {SHORT_DATE: 14, SHORT_DATE_TIME: 22}
 
 
 def answer(content: bytes) -> bytes:
@@ -36,4 +42,6 @@ def _displayed(content: Content, workbook: Workbook) -> str:
         case str():
             return cell.v if cell.error else format_text(cell.v, code)
     region = reader_locale.get().region
+    if code in _REGIONAL_FORMATS:
+        code = built_in_code(_REGIONAL_FORMATS[code], region)
     return format_number(str(cell.v), code, region, is_from_1904=workbook.date1904)

@@ -3,7 +3,7 @@
 import re
 
 from penncloud.platform.scheduling.long_bytes import stream_of
-from penncloud.services.sheets.model import SetCells, SetStyle, Style
+from penncloud.services.sheets.model import SHORT_DATE, SetCells, SetStyle, Style
 from tests.harness.jobs import run_due_jobs
 from tests.services.sheets import workbooks
 from tests.services.word.documents import document, paragraph
@@ -11,11 +11,11 @@ from tests.services.word.letters import texts
 from tests.web.api.case import ApiCase, basic
 
 _ROWS = [
-    ["Email", "Name", "Gift", "Day", "Zip"],
-    ["grace@penncloud", "<Grace>", 1200.5, 45000, 1234],
-    ["admin@penncloud", None, 0.1 + 0.2, 45001, 99999],
+    ["Email", "Name", "Gift", "Day", "Zip", "Due"],
+    ["grace@penncloud", "<Grace>", 1200.5, 45000, 1234, 45018],
+    ["admin@penncloud", None, 0.1 + 0.2, 45001, 99999, 45018],
 ]
-_FORMATS = {2: '"$"#,##0.00', 3: "d mmmm yyyy", 4: "00000"}
+_FORMATS = {2: '"$"#,##0.00', 3: "d mmmm yyyy", 4: "00000", 5: SHORT_DATE}
 
 
 class MergeTests(ApiCase):
@@ -65,6 +65,17 @@ class MergeTests(ApiCase):
             )
         results = (await browser.get(f"{url}/results.csv")).text
         self.assertRegex(results, "2,Email sent,\r\nadmin@penncloud.*3,Skipped,no value for Name")
+
+    async def test_dates_and_numbers_follow_the_region_of_the_sender(self):
+        browser = self.frontend.browser()
+        browser.headers["accept-language"] = "de-DE"
+        await browser.log_in("ada")
+        message = f"ada/drafts/{await self.draft('{{gift}} bis {{due}}')}"
+        answer = await browser.post(
+            "/mail/merges", {"message": message, "link": await self.donors()}
+        )
+        preview = await browser.get(f"{answer.header('location')}/text")
+        self.assertIn("$1.200,50 bis 02.04.2023", preview.text)
 
     async def test_a_script_writes_to_the_respondents_of_a_form(self):
         design = {"title": "Fair", "questions": [{"id": "a", "kind": "text", "title": "Name"}]}
