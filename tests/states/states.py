@@ -43,7 +43,15 @@ from tests.states.records import change_records
 
 PROBLEM = tr("the session has ended")
 # These features store nothing that belongs to one owner.
-WITHOUT_STATES = ("base", "cluster", "backup_plan", "health", "migrations", "mail_providers")
+WITHOUT_STATES = (
+    "base",
+    "calls",
+    "cluster",
+    "backup_plan",
+    "health",
+    "migrations",
+    "mail_providers",
+)
 
 
 @frozen
