@@ -64,7 +64,7 @@ from penncloud.deploy.data_directory.topology import (
 from penncloud.deploy.dns.duty import DnsDuty
 from penncloud.deploy.floating.duty import FloatingDuty
 from penncloud.deploy.floor import check_other_machines
-from penncloud.deploy.relay.duty import RelayDuty
+from penncloud.deploy.relay.keeper import RelayKeeper
 from penncloud.platform.addresses import local_address
 from penncloud.platform.capacity import usable_memory_bytes
 from penncloud.platform.children.supervisor import Launch, SupervisedProcess
@@ -233,7 +233,9 @@ class LocalCluster:
             DnsDuty(
                 self._environment, self._layout, agent.cloud, lambda: agent.topology.coordinators
             ),
-            RelayDuty(self._environment, self._layout, agent, self.open_table),
+            RelayKeeper(
+                self._environment.reactor, agent.calls, self._layout.first_configuration("lb")
+            ),
             Renewal(self._environment, self._layout, lambda: self.agent.topology),
         ]
 

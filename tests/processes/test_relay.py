@@ -11,7 +11,7 @@ from pathlib import Path
 
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
-from penncloud.deploy.relay.duty import find_coturn
+from penncloud.deploy.relay.keeper import find_coturn
 from tests.deploy.relay.client import TurnClient
 from tests.harness.torture.network import NamespacesUnavailable
 from tests.processes.machines import PASSWORD, Machines
@@ -71,8 +71,10 @@ class RelayTests(SynchronousTestCase):
         return client
 
     def assert_connects(self, machine, *urls):
+        udp = f"turn:{machine.host}:3478?transport=udp"
+        self.server_with(udp)
         wait_until(lambda: self.is_listening(machine), "no relay", PATIENCE_S)
-        first = self.allocate(f"turn:{machine.host}:3478?transport=udp")
+        first = self.allocate(udp)
         for url in urls:
             other = self.allocate(url)
             first.send(b"there", other.address)
@@ -106,7 +108,8 @@ class RelayTests(SynchronousTestCase):
         form = page[page.index('action="/admin/settings/parts"') :]
         base = unescape(re.search(r'name="base" value="(.*?)"', form)[1])
         self.admin.post_form("/admin/settings/parts", {"chat": "on", "base": base})
-        wait_until(lambda: not self.is_listening(machine), "the relay still runs", PATIENCE_S)
+        self.assertNotIn("relay for calls", machine.run("doctor", expect=None))
+        self.assertFalse(self.is_listening(machine))
 
     def test_browsers_learn_the_relay_of_each_machine(self):
         self.start()

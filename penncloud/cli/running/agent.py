@@ -6,6 +6,7 @@ import argparse
 import os
 import signal
 import sys
+from pathlib import Path
 from typing import Any
 
 from twisted.internet.defer import Deferred
@@ -16,6 +17,7 @@ from penncloud.cli._connector import connector_of
 from penncloud.deploy.agents.backup_host import BackupHost, PlanProtection
 from penncloud.deploy.agents.backup_process import BackupProcess
 from penncloud.deploy.agents.systemd_agent import SYSTEMCTL, SystemdAgent, real_systemctl
+from penncloud.deploy.relay.keeper import RelayKeeper
 from penncloud.platform import json_log
 from penncloud.platform.config import Agent, cluster_section, read_file, section
 from penncloud.platform.environment import Environment
@@ -51,6 +53,7 @@ def run(arguments: argparse.Namespace) -> int:
         for call in (RunBackupPlan, RunRepair):
             BackupProcess(environment, [f"--config={arguments.config}"], call).serve(agent.calls)
         protection = PlanProtection(environment, BackupHost(cluster, config=arguments.config))
+        relay = RelayKeeper(reactor, agent.calls, Path(arguments.config))
         # Errors are still printed to stderr.
         log = json_log.observer(sys.stdout, os.environ)
         globalLogBeginner.beginLoggingTo([log], redirectStandardIO=False)
@@ -60,10 +63,12 @@ def run(arguments: argparse.Namespace) -> int:
         try:
             await agent.start()
             protection.start()
+            relay.start()
             manager.ready()
             await stop
         finally:
             manager.stopping()
+            await relay.stop()
             await protection.stop()
             await agent.stop()
             manager.stopped()

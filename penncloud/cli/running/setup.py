@@ -27,6 +27,7 @@ from penncloud.cli.running import _setup_backups, _setup_dns
 from penncloud.cli.running._growth import show_network
 from penncloud.cli.running._questions import ask
 from penncloud.cli.running._setup_checks import check_cloud
+from penncloud.cli.running._setup_relay import install_coturn
 from penncloud.cli.running.install import has_systemd
 from penncloud.deploy.cloud_access import open_cloud
 from penncloud.deploy.data_directory.configuration import (
@@ -252,6 +253,8 @@ def _finish(
             if name:
                 await cloud.set_up_if_new()
                 await _create_administrator(cloud.accounts, name, password)
+            if await cloud.parts.is_on_now("calls"):
+                install_coturn()
             # Nothing is looked up before the records exist, because name servers would remember that.
             is_complete = not provider or await _setup_dns.connect(
                 environment, directory, provider, arguments

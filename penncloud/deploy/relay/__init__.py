@@ -1,5 +1,5 @@
 """The relay for calls: coturn on a loopback address, behind a gate that has the public port.
 
-`duty` runs in the agent, and supervises `taps.relay`. There, `server` has the sockets, and starts `coturn`.
+`keeper` runs in the agent, and supervises `taps.relay`. There, `server` has the sockets, and starts `coturn`.
 `gate` decides which `messages` pass. docs/decisions/relay.md gives the reasons.
 """

@@ -19,6 +19,8 @@ from penncloud.platform.process import end_with_parent
 # A browser allocates for each other person, transport and network interface, and again when it reconnects.
 PERSON_ALLOCATIONS: Final = 200
 MACHINE_ALLOCATIONS: Final = 2000
+# Browsers see this as the address of allocations. It is reserved (RFC 5737), and so leads nowhere.
+_SHOWN_ADDRESS: Final = "192.0.2.1"
 _START_TIMEOUT_S: Final = 30.0
 _POLL_S: Final = 0.05
 
@@ -57,14 +59,6 @@ log-file=stdout
 """
 
 
-def shown_address(machine_number: int) -> IPv4Address:
-    """Return the address that browsers see for a machine's allocations. Firefox refuses a loopback address.
-
-    It is reserved for documentation (RFC 5737), so it leads nowhere.
-    """
-    return IPv4Address("192.0.2.1") + (machine_number - 1) % 254
-
-
 async def start_coturn(clock: Any, order: Order) -> tuple[subprocess.Popen[bytes], tuple[str, int]]:
     """Start coturn, which ends with this process. Return it and its TCP address, once it listens.
 
@@ -80,7 +74,7 @@ async def start_coturn(clock: Any, order: Order) -> tuple[subprocess.Popen[bytes
             _CONFIGURATION.format(
                 address=address,
                 port=port,
-                shown_address=shown_address(order.machine_number),
+                shown_address=_SHOWN_ADDRESS,
                 secret=order.secret,
                 person_allocations=PERSON_ALLOCATIONS,
                 machine_allocations=MACHINE_ALLOCATIONS,

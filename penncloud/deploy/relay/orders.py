@@ -18,4 +18,3 @@ class Order(msgspec.Struct, frozen=True):
     hosts: tuple[str, ...]
     port: int
     secret: str
-    machine_number: int

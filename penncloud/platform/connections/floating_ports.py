@@ -34,11 +34,11 @@ _IP_FREEBIND: Final = 15
 
 def announce_floating(directory: Path, address: str) -> None:
     """Tell the servers the floating address, or "". Raises ConfigurationError."""
-    if _read(directory) != address:
+    if announced_floating(directory) != address:
         replace_file(directory / _FILE, address.encode(), 0o644)
 
 
-def _read(directory: Path) -> str:
+def announced_floating(directory: Path) -> str:
     try:
         return (directory / _FILE).read_text("ascii")
     except FileNotFoundError, UnicodeDecodeError:
@@ -75,7 +75,7 @@ class FloatingPorts:
             await self._open.popitem()[1].stopListening()
 
     def _check(self) -> None:
-        address = _read(self._directory)
+        address = announced_floating(self._directory)
         if self._host == ALL_IPV4 and ip_version(address) == 4:
             address = ""  # The original ports answer there.
         wanted = {(address, port_of(x)): x.factory for x in self._originals() if address and x}

@@ -22,12 +22,7 @@ from penncloud.rpc.errors import RpcError
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.signed_tokens import SignedTokens
 from penncloud.services.calls.rooms import Room
-from penncloud.services.cluster.relay_reports import (
-    RelayReport,
-    read_relays,
-    read_secret,
-    relay_findings,
-)
+from penncloud.services.cluster.relay_calls import RelayReport, RunRelay, relay_findings, run_relays
 from penncloud.services.common import Common
 from penncloud.store.table import Unavailable
 
@@ -49,6 +44,8 @@ class IceServer(msgspec.Struct, frozen=True):
 
 
 class Relays:
+    """Has the agents run their relays, and issues credentials. The methods raise Unavailable."""
+
     def __init__(self, common: Common) -> None:
         self._common = common
         self._tokens = SignedTokens(common.table, common.environment)
@@ -64,7 +61,7 @@ class Relays:
             return []
         host = host.strip("[]")
         addresses = await self._addresses_of(host) if len(reports) > 1 else []
-        secret = await read_secret(self._tokens)
+        secret = await self._secret()
         expires_at = int(self._common.environment.now()) + CREDENTIALS_S
 
         ticket = Ticket.issue(secret, room.user or f"visitor {peer_id}", expires_at, room.name)
@@ -72,15 +69,23 @@ class Relays:
         return [IceServer(urls, ticket.username, ticket.password(secret))]
 
     async def findings(self) -> list[Finding]:
-        return relay_findings(await self._read_reports())
+        """Checking a relay starts or stops it. So it follows the switch also while nobody calls."""
+        return relay_findings(await self._run_relays())
 
-    async def _read_reports(self) -> Mapping[str, RelayReport]:
-        directory = self._common.directory
-        return {} if directory is None else await read_relays(directory)
+    async def _secret(self) -> str:
+        return await self._tokens.sign("relay secret")
+
+    async def _run_relays(self) -> Mapping[str, RelayReport]:
+        common = self._common
+        if common.directory is None:
+            return {}
+        switch = await common.settings.calls_switch()
+        call = RunRelay("") if switch is False else RunRelay(await self._secret(), bool(switch))
+        return await run_relays(common.environment, await common.directory.view(), call)
 
     async def _read_working(self) -> None:
         with suppress(Unavailable, RpcError):
-            reports = await self._read_reports()
+            reports = await self._run_relays()
             self._working = [each for each in reports.values() if each.is_working]
 
     def _create_lookup(self, host: str) -> CachedCall[list[str]]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import math
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Annotated, Any, ClassVar, Final, Literal, get_args
 
 from msgspec.structs import replace
@@ -291,11 +291,15 @@ class CloudSettings:
             )
             self._note_switches(switched)
 
-    async def may_relay_calls(self, configured_off: Collection[str]) -> bool:
-        """Return whether calls are on. Unlike `Parts`, this is right also before `hold_back_calls`."""
+    async def calls_switch(self) -> bool | None:
+        """Return whether calls are on, or None if the configuration decides.
+
+        Unlike `switched_parts`, this is right also before `hold_back_calls`.
+        """
         found = await self._row.load((_KNOWS_CALLS, _PARTS))
-        is_on = found[_PARTS].value_or({}).get("calls", "calls" not in configured_off)
-        return is_on and found[_KNOWS_CALLS].value_or(False)
+        if not found[_KNOWS_CALLS].value_or(False):
+            return False
+        return found[_PARTS].value_or({}).get("calls")
 
     async def read_renamed(self) -> RenamedUsers:
         """Return `renamed` after reading it afresh."""

@@ -13,8 +13,8 @@ import msgspec
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.deploy.relay.coturn import PERSON_ALLOCATIONS
-from penncloud.deploy.relay.duty import find_coturn
 from penncloud.deploy.relay.gate import PERSON_BYTES_PER_S
+from penncloud.deploy.relay.keeper import find_coturn
 from penncloud.deploy.relay.orders import READY, Order
 from penncloud.platform.children.commands import python_command
 from penncloud.platform.turn_credentials import Ticket
@@ -40,7 +40,7 @@ class RelayCase(SynchronousTestCase):
         self.assertEqual(self.relay.stdout.readline(), READY)
 
     def start_relay(self):
-        order = Order(os.getpid(), find_coturn(), ("127.0.0.1",), self.port, SECRET, 1)
+        order = Order(os.getpid(), find_coturn(), ("127.0.0.1",), self.port, SECRET)
         pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
         relay = subprocess.Popen(python_command("penncloud.taps.relay"), **pipes)
         self.enterContext(relay)

@@ -1,4 +1,4 @@
-"""What the agents report about their machines' relays for calls, and the secret of those relays."""
+"""The RPC call with which frontends run the machines' relays for calls, and the findings about those."""
 
 from __future__ import annotations
 
@@ -7,28 +7,44 @@ from typing import Final
 
 import msgspec
 
+from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import Listed, tr
+from penncloud.rpc.errors import RpcError
+from penncloud.services.base.concurrency import gather
 from penncloud.services.base.findings import Finding
-from penncloud.services.base.signed_tokens import SignedTokens
-from penncloud.services.cluster.floating_address import running_agents
-from penncloud.store.client.directory import ServerDirectory
-from penncloud.store.coordinator.cluster_records import PUBLIC
+from penncloud.services.cluster.agent_calls import call_agent, live_agents
+from penncloud.store.client.directory import ClusterView, NodeInfo
+from penncloud.store.coordinator.machines import machine_of
 
-# The name of the machine follows. A machine that is not meant to run a relay has no record.
-RECORD: Final = f"{PUBLIC}relays/"
-# Debian's own service would take the port, and relay for everybody.
+# An agent waits this long for a relay that is starting.
+START_S: Final = 5.0
+# Debian's own service would take the port.
 INSTALL_COMMAND: Final = "systemctl mask coturn && apt install coturn"
 
 
-class RelayReport(msgspec.Struct, frozen=True):
-    """An agent's report. `host` is the machine's address among the others.
+class RunRelay(msgspec.Struct, tag="agent-run-relay", frozen=True):
+    """RPC request: run the machine's relay with this secret, or stop it for "".
 
+    Unless the console has `switched_on` calls, the agent obeys its `disabled_parts`, which commands may lack.
+    """
+
+    secret: str
+    switched_on: bool = False
+
+    def __repr__(self) -> str:
+        return type(self).__name__
+
+
+class RelayReport(msgspec.Struct, tag="agent-relay-report", frozen=True):
+    """The response to `RunRelay`. `port` is 0 if the machine is not meant to run a relay.
+
+    host: the machine's address among the others.
     https_port: where the load balancer accepts TURN over TLS, or 0.
     failure: why the relay keeps ending.
     """
 
-    host: str
-    port: int
+    host: str = ""
+    port: int = 0
     https_port: int = 0
     is_installed: bool = True
     failure: str = ""
@@ -38,22 +54,20 @@ class RelayReport(msgspec.Struct, frozen=True):
         return self.is_installed and not self.failure
 
 
-async def read_secret(tokens: SignedTokens) -> str:
-    """Return the secret from which passwords for the relays are derived. Raises Unavailable."""
-    return await tokens.sign("relay secret")
+async def run_relays(
+    environment: Environment, view: ClusterView, call: RunRelay
+) -> dict[str, RelayReport]:
+    """Send the call to all agents. Return the reports of the machines that should have a relay, by name."""
 
+    async def ask(agent: NodeInfo) -> RelayReport:
+        try:
+            return await call_agent(environment, agent, call, RelayReport, 2 * START_S)
+        except RpcError:  # Other checks report agents that do not answer, or have an older release.
+            return RelayReport()
 
-async def read_relays(directory: ServerDirectory) -> dict[str, RelayReport]:
-    """Return the reports of the running machines, by name. Raises CallFailed, Unavailable."""
-    records = await directory.read_records(RECORD)
-    if not records:
-        return {}
-    running = running_agents((await directory.view()).nodes)
-    return {
-        machine: msgspec.json.decode(record.value, type=RelayReport)
-        for machine in sorted(running)
-        if (record := records.get(RECORD + machine))
-    }
+    agents = sorted(live_agents(view), key=machine_of)
+    reports = zip(agents, await gather(map(ask, agents)), strict=True)
+    return {machine_of(agent): report for agent, report in reports if report.port}
 
 
 def relay_findings(reports: Mapping[str, RelayReport]) -> list[Finding]:
