@@ -6,7 +6,7 @@ ARG BASE=python:3.14-slim
 FROM ${BASE} AS system
 RUN apt-get update \
     && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends \
-        ca-certificates libcap2-bin libseccomp2 \
+        ca-certificates coturn libcap2-bin libseccomp2 \
     && apt-get clean && rm -rf /var/lib/apt/lists/*
 # The base image has no bytecode, and the cloud's user cannot write it. Each process would compile it again.
 RUN python3 -m compileall -q -x site-packages "$(python3 -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"

@@ -7,7 +7,7 @@ services:
     cap_add: [NET_BIND_SERVICE]
 
   bridge:
-    ports: ["25:25", "80:80", "143:143", "443:443", "465:465", "587:587", "993:993"]
+    ports: ["25:25", "80:80", "143:143", "443:443", "465:465", "587:587", "993:993", "3478:3478", "3478:3478/udp"]
     sysctls:
       - net.ipv4.ip_unprivileged_port_start=0
     security_opt: [no-new-privileges]

@@ -57,13 +57,14 @@ need_for_second_tier() {
     need mmdebstrap mmdebstrap "skipping the tests of the container"
     need dnsmasq dnsmasq-base "skipping the tests of the container"
     need pipx pipx "skipping a test of documented commands"
-    # These servers would listen on the ports 80, 53 and 25, and Postfix would replace another mail server.
+    # These servers would listen on the ports 80, 53, 25 and 3478, and Postfix would replace another mail server.
     # So they are only installed where packages may not start services, as in containers.
     if grep -qsx 'exit 101' /usr/sbin/policy-rc.d && [ ! -d /run/systemd/system ]; then
         # ClamAV brings freshclam, which would download signatures.
         need clamd clamav-daemon "skipping tests of the scanner for viruses"
         # Docker would change the firewall.
         need dockerd docker.io "skipping the tests of the container"
+        need turnserver coturn "skipping the tests of the relay for calls"
         need nginx nginx-light "skipping the tests of the benchmarks and of proxies"
         need caddy caddy "skipping the test of proxies"
         need slapd slapd "skipping the test with OpenLDAP"

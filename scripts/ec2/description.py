@@ -32,7 +32,7 @@ from typing import Any, Final, Literal
 import msgspec
 
 from penncloud.deploy.data_directory.topology import COORDINATOR_COUNTS, ROLES
-from penncloud.platform.config import SECTIONS, Cluster, Role, check_sections, wrong_value
+from penncloud.platform.config import SECTIONS, Cluster, Lb, Role, check_sections, wrong_value
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.text.toml_files import read_toml
 from penncloud.services.cluster.certificates import public_names
@@ -48,6 +48,7 @@ PORTS: Final = {
     "lb": 8080,
 }
 AGENT_PORT: Final = 8500
+TURN_PORT: Final = Lb().turn_port
 METRICS_OFFSET: Final = 1000
 # Ports to which load balancers forward mail programs.
 PROXY_PORTS: Final = {"smtp": 2501, "imap": 1144}
@@ -132,12 +133,13 @@ class Machine(msgspec.Struct, frozen=True):
 
 
 class FirewallRule(msgspec.Struct, frozen=True):
-    """Allows connections to a range of TCP ports. `source` is a network, or "" for the cluster's machines."""
+    """Allows connections to a range of ports. `source` is a network, or "" for the cluster's machines."""
 
     first: int
     last: int
     source: str
     description: str
+    protocol: str = "tcp"
 
 
 def read_description(path: Path) -> Description:
@@ -235,13 +237,20 @@ def client_ports(description: Description, role: str) -> dict[str, int]:
 def firewall_rules(description: Description) -> list[FirewallRule]:
     # In redirect mode browsers connect to the frontends.
     public_roles = ["lb", "smtp", "imap", *(["http"] if description.mode == "redirect" else [])]
+    everywhere = ["0.0.0.0/0", *["::/0"] * description.ipv6]
     public = [
         FirewallRule(port, port, network, f"{role}, public")
         for role in public_roles
         if role in description.roles
         for port in client_ports(description, role).values()
-        for network in ["0.0.0.0/0", *["::/0"] * description.ipv6]
+        for network in everywhere
     ]
+    if "calls" not in description.settings.get("cluster", {}).get("disabled_parts", ()):
+        public += [
+            FirewallRule(TURN_PORT, TURN_PORT, network, f"calls over {protocol.upper()}", protocol)
+            for protocol in ("tcp", "udp")
+            for network in everywhere
+        ]
     ports = [AGENT_PORT, *PORTS.values(), *(port + METRICS_OFFSET for port in PORTS.values())]
     ports += PROXY_PORTS.values()
     internal = [FirewallRule(port, port, "", "internal") for port in sorted(set(ports))]

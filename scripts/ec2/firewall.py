@@ -18,17 +18,18 @@ _MARK: Final = "managed by PennCloud"
 
 
 class _Rule(NamedTuple):
-    """A range of TCP ports that is open to `source`, a network or the id of a security group."""
+    """A range of ports that is open to `source`, a network or the id of a security group."""
 
     first: int
     last: int
     source: str
+    protocol: str
 
     def __str__(self) -> str:
         ports = (
             f"port {self.first}" if self.first == self.last else f"ports {self.first}-{self.last}"
         )
-        return f"{ports} from {self.source}"
+        return f"{'UDP ' if self.protocol == 'udp' else ''}{ports} from {self.source}"
 
 
 @frozen
@@ -44,7 +45,9 @@ class Firewall:
         existing = [each for each in self._groups() if each["VpcId"] == vpc]
         found = existing[0] if existing else self._create(vpc)
         group = str(found["GroupId"])
-        expected = {_Rule(rule.first, rule.last, rule.source or group) for rule in rules}
+        expected = {
+            _Rule(rule.first, rule.last, rule.source or group, rule.protocol) for rule in rules
+        }
         present = _descriptions(found["IpPermissions"])
         if missing := sorted(expected - present.keys()):
             permissions = _permissions(missing, Description=_MARK)
@@ -110,16 +113,16 @@ def _permissions(rules: Iterable[_Rule], **more: str) -> list[dict[str, Any]]:
     permissions = []
     for rule in rules:
         kind, key = _source_keys(rule.source)
-        ports = {"IpProtocol": "tcp", "FromPort": rule.first, "ToPort": rule.last}
+        ports = {"IpProtocol": rule.protocol, "FromPort": rule.first, "ToPort": rule.last}
         permissions.append({**ports, kind: [{key: rule.source, **more}]})
     return permissions
 
 
 def _descriptions(permissions: Sequence[Any]) -> dict[_Rule, str]:
-    """Return the TCP rules of a security group with their descriptions."""
+    """Return the TCP and UDP rules of a security group with their descriptions."""
     rules = {}
     for each in permissions:
-        if each["IpProtocol"] != "tcp":
+        if each["IpProtocol"] not in ("tcp", "udp"):
             continue
         first, last = int(each.get("FromPort", 0)), int(each.get("ToPort", 65535))
         for kind, key in (
@@ -128,5 +131,6 @@ def _descriptions(permissions: Sequence[Any]) -> dict[_Rule, str]:
             ("Ipv6Ranges", "CidrIpv6"),
         ):
             for entry in each.get(kind, []):
-                rules[_Rule(first, last, entry[key])] = entry.get("Description") or ""
+                rule = _Rule(first, last, entry[key], each["IpProtocol"])
+                rules[rule] = entry.get("Description") or ""
     return rules

@@ -15,9 +15,11 @@ apt_get() {
     return 1
 }
 
-if ! dpkg-query -W -f '${Status}\n' python3-venv chrony polkitd 2>/dev/null | grep -c '^install ok' | grep -qx 3; then
+if ! dpkg-query -W -f '${Status}\n' python3-venv chrony polkitd coturn 2>/dev/null | grep -c '^install ok' | grep -qx 4; then
+    # The agent runs coturn. The package's own service would take its port.
+    systemctl mask --quiet coturn.service
     apt_get update
-    apt_get install --no-install-recommends python3-venv chrony polkitd dbus ca-certificates
+    apt_get install --no-install-recommends python3-venv chrony polkitd coturn dbus ca-certificates
 fi
 install -d -m 755 /etc/penncloud
 install -d -m 755 /etc/penncloud/tls

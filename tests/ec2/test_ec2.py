@@ -400,7 +400,7 @@ class DescriptionTests(SynchronousTestCase):
             for rule in firewall_rules(read_description(path))
             if rule.source == "0.0.0.0/0"
         }
-        self.assertEqual(public, {25, 443, 465, 587, 2500, 8080, 8081})
+        self.assertEqual(public, {25, 443, 465, 587, 2500, 3478, 8080, 8081})
 
     def test_find_problem(self) -> None:
         path = Path(self.mktemp())

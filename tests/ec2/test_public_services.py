@@ -49,15 +49,22 @@ class PublicServiceTests(SynchronousTestCase):
 
     def test_public_ports_are_the_standard_ones_and_each_has_a_server(self):
         for text, expected in (
-            (DESCRIPTION, {25, 443, 465, 587, 2500, 8080}),
-            (WITH_IMAP, {25, 143, 443, 465, 587, 993, 1143, 2500, 8080}),
-            (WITH_NAME, {25, 80, 143, 443, 465, 587, 993, 1143, 2500}),
+            (DESCRIPTION, {25, 443, 465, 587, 2500, 3478, 8080}),
+            (WITH_IMAP, {25, 143, 443, 465, 587, 993, 1143, 2500, 3478, 8080}),
+            (WITH_NAME, {25, 80, 143, 443, 465, 587, 993, 1143, 2500, 3478}),
         ):
             document = self.read(text)
             sections = [section(SECTIONS[name], document[name], "") for name in document]
             listening = {port for each in sections for port in listening_ports(each) if port}
             self.assertEqual(self.open_ports("0.0.0.0/0"), expected)
             self.assertEqual(listening - self.open_ports("") | expected & listening, expected)
+
+    def test_only_calls_open_a_udp_port(self):
+        without_calls = DESCRIPTION + '\n[settings.cluster]\ndisabled_parts = ["calls"]\n'
+        for text, expected in ((DESCRIPTION, [3478]), (without_calls, [])):
+            self.read(text)
+            rules = firewall_rules(self.description)
+            self.assertEqual([each.first for each in rules if each.protocol == "udp"], expected)
 
     def test_balancers_of_other_machines_can_reach_mail_servers_and_get_the_certificate(self):
         document = self.read(WITH_NAME)

@@ -21,7 +21,7 @@ from tests.processes.front_proxies import require
 from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
 
-PUBLIC_PORTS = (25, 80, 143, 443, 465, 587, 993)
+PUBLIC_PORTS = (25, 80, 143, 443, 465, 587, 993, 3478)
 BACKUPS = "/mnt/backup --key-file recovery-key.txt"
 
 
@@ -62,8 +62,9 @@ class OneHostTests(DockerTestCase):
         self.assertIn("Uid:" + "\t10001" * 4, status)
         self.assertIn("CapEff:\t0000000000000400\n", status)  # only CAP_NET_BIND_SERVICE
         self.assertIn("NoNewPrivs:\t1\n", status)
+        self.assertIn("relay for calls", [each["subject"] for each in findings(host)])
         sockets = host.run("ss", "-Hltn").splitlines()
-        public = {each.split()[3] for each in sockets if "127.0.0.1" not in each}
+        public = {each.split()[3] for each in sockets if " 127." not in each}
         self.assertEqual(public, {f"*:{port}" for port in PUBLIC_PORTS})
         self.assertEqual(host.inside("grep", "-rl", PASSWORD, "/srv", check=False).stdout, "")
         self.assertNotIn(PASSWORD, host.compose("logs"))
