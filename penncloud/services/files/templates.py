@@ -10,6 +10,7 @@ from attrs import frozen
 from penncloud.services.base.concurrency import gather
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.tree.entries import ROOT, Entry
+from penncloud.services.formats.media_types import extension_of
 from penncloud.services.previews.renderer import Renderer
 
 FOLDER_NAME: Final = "Templates"
@@ -48,10 +49,6 @@ async def _templates_in(home: Home, team: str, root: str) -> TemplateFolder:
     # Desktop programs leave hidden files and lock files.
     files = [x for x in listing.entries if not x.is_folder and not x.name.startswith((".", "~$"))]
     return TemplateFolder(team, [x for x in files if x.can_download], bool(listing.cursor))
-
-
-def extension_of(name: str) -> str:
-    return name.rpartition(".")[2].lower() if "." in name else ""
 
 
 def is_office_template(name: str) -> bool:

@@ -233,10 +233,15 @@ def usual_extension(kind: str) -> str:
     return _USUAL_EXTENSIONS.get(kind.lower(), "")
 
 
+def extension_of(name: str) -> str:
+    """Return the extension of a file name in lower case, without the dot, or ""."""
+    _, dot, extension = name.rpartition(".")
+    return extension.lower() if dot else ""
+
+
 def media_type(name: str) -> str:
     """Return the media type for the extension of a file name, or `UNKNOWN`."""
-    _, dot, extension = name.rpartition(".")
-    return _TYPES.get(extension.lower(), UNKNOWN) if dot else UNKNOWN
+    return _TYPES.get(extension_of(name), UNKNOWN)
 
 
 def is_pdf(name: str) -> bool:

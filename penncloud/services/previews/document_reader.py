@@ -12,7 +12,7 @@ from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.blobs import is_lost
-from penncloud.services.formats.media_types import UNKNOWN, media_type
+from penncloud.services.formats.media_types import UNKNOWN, extension_of, media_type
 from penncloud.services.previews.documents import HTML, MAX_TEXT_BYTES
 from penncloud.services.previews.renderer import CannotRender, Renderer, RenderingFailed
 
@@ -48,7 +48,7 @@ class DocumentText:
 
 def bytes_to_read(name: str, size: int) -> int:
     """Return how much of a file is needed for its text; 0 if it has none, or is too large."""
-    extension, kind = _extension(name), media_type(name)
+    extension, kind = extension_of(name), media_type(name)
     if _DOCUMENTS.fullmatch(extension):
         return size if size <= MAX_DOCUMENT_BYTES else 0
     if extension in HTML:
@@ -84,7 +84,7 @@ async def read_documents(
 
 
 async def _request(sources: Sequence[Source]) -> AsyncGenerator[bytes]:
-    yield msgspec.json.encode([(_extension(each.name), each.size) for each in sources]) + b"\n"
+    yield msgspec.json.encode([(extension_of(each.name), each.size) for each in sources]) + b"\n"
     for source in sources:
         async with aclosing(source.content()) as pieces:
             async for piece in pieces:
@@ -102,8 +102,3 @@ def _decode(output: bytes, count: int) -> list[DocumentText | None]:
     return [
         each and DocumentText(each[0].decode("utf-8", "ignore"), each[1][:200]) for each in results
     ]
-
-
-def _extension(name: str) -> str:
-    _, dot, extension = name.rpartition(".")
-    return extension.lower() if dot else ""

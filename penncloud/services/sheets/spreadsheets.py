@@ -12,6 +12,7 @@ import msgspec
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Number, tr
 from penncloud.platform.scheduling.long_bytes import stream_of
+from penncloud.services.formats.media_types import extension_of
 from penncloud.services.previews.renderer import CannotRender, Renderer
 from penncloud.services.sheets import model
 from penncloud.services.sheets.model import (
@@ -51,8 +52,7 @@ class NoSuchSheet(PennCloudError):
 
 
 def kind_of(name: str) -> Kind | None:
-    _, dot, extension = name.rpartition(".")
-    return _KINDS.get(extension.lower()) if dot else None
+    return _KINDS.get(extension_of(name))
 
 
 def format_of(kind: Kind, name: str, codec: str = "") -> Format:

@@ -43,7 +43,7 @@ from penncloud.services.files.tree.entries import (
 from penncloud.services.files.tree.lookups import find_twins
 from penncloud.services.files.tree.tree import Listing
 from penncloud.services.files.writing.locked_files import FileLocked
-from penncloud.services.formats.media_types import media_type
+from penncloud.services.formats.media_types import extension_of, media_type
 from penncloud.services.identity.renamed_users import shown_name
 from penncloud.store.table import Unavailable
 from penncloud.web.core.application import json_response
@@ -310,8 +310,8 @@ def has_thumbnail(entry: Entry) -> bool:
 
 def icon(name: str, is_folder: bool) -> str:
     """Return the name of an entry's icon."""
-    _, dot, suffix = name.lower().rpartition(".")
-    if dot and not is_folder and suffix in _ICONS_BY_SUFFIX:
+    suffix = extension_of(name)
+    if not is_folder and suffix in _ICONS_BY_SUFFIX:
         return _ICONS_BY_SUFFIX[suffix]
     return category(name, is_folder)
 

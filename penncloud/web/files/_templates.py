@@ -8,7 +8,6 @@ from penncloud.services.files.home.home import Home
 from penncloud.services.files.templates import (
     FOLDER_NAME,
     EditableCopies,
-    extension_of,
     is_office_template,
     template_folders,
 )
@@ -20,6 +19,7 @@ from penncloud.services.files.tree.entries import (
     NoSuchEntry,
     clean_name,
 )
+from penncloud.services.formats.media_types import extension_of
 from penncloud.services.previews.libreoffice import MAX_OFFICE_BYTES
 from penncloud.services.previews.renderer import CannotRender, RenderingFailed
 from penncloud.web.core.application import Application, json_response, see_other

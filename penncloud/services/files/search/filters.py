@@ -12,7 +12,7 @@ from penncloud.platform.i18n import tr
 from penncloud.services.base.text_index.dates import DATE_FILTERS
 from penncloud.services.files.tree.entries import Entry
 from penncloud.services.formats.folding import fold
-from penncloud.services.formats.media_types import media_type
+from penncloud.services.formats.media_types import extension_of, media_type
 
 NAMES: Final = frozenset({"is", "in", *DATE_FILTERS})
 # The values of `is:`, with their labels.
@@ -55,15 +55,14 @@ class FileFilter:
 
 
 def type_of(entry: Entry) -> str:
-    """Return the value of `is:` that finds an entry. If there is none, the result is not in `TYPES`."""
+    """Return the type of an entry: a key of `TYPES`, or another string if no filter matches it."""
     if entry.is_folder:
         return "folder"
-    _, dot, suffix = entry.name.lower().rpartition(".")
-    if dot and suffix in _TYPES_BY_SUFFIX:
-        return _TYPES_BY_SUFFIX[suffix]
-    return media_type(entry.name).partition("/")[0]
+    top_level_type = media_type(entry.name).partition("/")[0]
+    return _TYPES_BY_SUFFIX.get(extension_of(entry.name), top_level_type)
 
 
 def parse_types(values: Sequence[str]) -> frozenset[str]:
     """Return the types that the values of `is:` name, also in the plural. Unknown ones are kept."""
-    return frozenset(fold(each).removesuffix("s") for each in values)
+    names = map(fold, values)
+    return frozenset(each if each in TYPES else each.removesuffix("s") for each in names)
