@@ -15,7 +15,12 @@ from penncloud.services.sheets.xlsx.charts import EMU_PER_PIXEL, Frame
 from penncloud.services.sheets.xlsx.package import Package
 from penncloud.services.sheets.xlsx.worksheet import Worksheet
 
-_EDITED_FIELDS: Final = ("title", "legend", "series", "category_axis", "value_axis")
+# The fields of `EditChart` that are stored in the chart's own part. The others belong to its frame.
+_EDITED_FIELDS: Final = tuple(
+    name
+    for name in EditChart.__struct_fields__
+    if name not in (*ChartOperation.__struct_fields__, "anchor")
+)
 _CACHE_TAGS: Final = {"pt", "v", "ptCount", "formatCode", "numCache", "strCache"}
 
 # The colours that programs assume for a workbook without a theme.
