@@ -11,6 +11,7 @@ from penncloud.services.files.documents.access import Visitor
 from penncloud.services.files.documents.saving import tree_of_author
 from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.home.trees import Trees
+from penncloud.services.files.service import Files
 from penncloud.services.files.tree.entries import AlreadyStored, Entry, FilesError, ReadOnly
 from penncloud.services.files.writing.uploads import NewFile, Upload, Uploads, find_uploaded
 from penncloud.services.formats.media_types import is_pdf
@@ -33,16 +34,17 @@ def can_fill_in(file: Entry) -> bool:
 
 
 async def start_save(
-    trees: Trees, visitor: Visitor, address: Address, *, base: str, upload_id: str, size_bytes: int
+    files: Files, visitor: Visitor, address: Address, *, base: str, upload_id: str, size_bytes: int
 ) -> Upload:
-    """Begin to replace the content that has the ETag `base`.
+    """Start the upload of the filled-in file, if the visitor may edit it and its ETag is still `base`.
 
     Raises Replaced, AlreadyStored for a repeated save, and the errors of `Uploads.start`.
     """
+    trees = files.trees
     await _check_right(trees, visitor, address)
     tree = tree_of_author(trees, address.owner, await visitor.identify(trees))
     uploads = Uploads(tree)
-    # The file is read first. Otherwise it could have this save, and the save no mark yet.
+    # In the other order, an earlier attempt could finish between the reads, and look like a conflict.
     _, file = await tree.find_id(address.entry_id)
     if stored := await find_uploaded(tree, upload_id):
         raise AlreadyStored(stored)

@@ -74,7 +74,7 @@ class _PdfSaves(Pages):
             raise WebError(400, tr("Invalid request."))
         try:
             upload = await start_save(
-                self._cloud.files.trees,
+                self._cloud.files,
                 visitor,
                 address,
                 base=request.query.text("base"),
