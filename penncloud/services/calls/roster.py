@@ -1,4 +1,4 @@
-"""Who is in a call. No I/O.
+"""The participants of a call, and the rules for joining and leaving it. No I/O.
 
 Each browser window is a *peer*. It renews its lease with its requests, so a closed laptop drops out.
 A peer whose lease has expired can come back with the same id, as all do after the servers were down.
@@ -41,7 +41,7 @@ class NotInCall(PennCloudError):
 
 
 class Media(Stored, frozen=True):
-    """What a peer sends."""
+    """The tracks that a peer has turned on. The other peers get each change."""
 
     audio: bool = False
     video: bool = False
@@ -74,6 +74,10 @@ class Call(Stored, frozen=True):
 
     def live(self, now: float, standing: Standing = "joined") -> list[Peer]:
         return [each for each in self.peers if each.standing == standing and each.is_live(now)]
+
+    def live_ids(self, now: float) -> set[str]:
+        """Return the ids of the peers that have a lease, including those in the lobby."""
+        return {each.id for each in self.peers if each.is_live(now)}
 
     def renewed(self, sent: Peer, now: float) -> Call:
         """Return the call after a peer has joined or renewed its lease. Raises CallIsFull, NotInCall."""

@@ -46,7 +46,7 @@ class Signal(NamedTuple):
 
 
 class View(NamedTuple):
-    """What a peer sees of its call. `signals` has the new ones, by their sender."""
+    """The state of a call for one peer. `signals` has those that it has not received, by their sender."""
 
     me: Peer
     others: Sequence[Peer]
@@ -100,7 +100,7 @@ class Calls:
                 changed.callback(None)
 
         timer = clock.callLater(WAIT_S, wake)
-        watch = self._common.table.watch(CALL_ROWS.row(room.name), wake)
+        watch = self._row(room.name).watch(wake)
         try:
             while True:
                 changed = Deferred()
@@ -140,7 +140,7 @@ class Calls:
 
     @retry_on_conflict
     async def expire(self, room_name: str) -> float | None:
-        """Mark expired leases, and delete what nobody needs. Return the Unix time of the next run."""
+        """Mark expired leases, and delete old peers and signals. Return the Unix time of the next run."""
         row, now = self._row(room_name), self._now()
         slot = await row.read(CALL)
         call = slot.value_or(Call()).expired(now)
@@ -162,9 +162,7 @@ class Calls:
         new = change(old)
         if new == old:
             return old
-        if {x.id for x in new.peers if x.is_live(now)} - {
-            x.id for x in old.peers if x.is_live(now)
-        }:
+        if new.live_ids(now) - old.live_ids(now):
             await self._common.jobs.schedule_within(EXPIRY, room_name, LEASE_S)
         await row.mutate(slot.replace(new))
         return old
