@@ -31,7 +31,7 @@ from penncloud.services.calendars.booking.settings import (
     BadBookingPage,
     BookingSettings,
     check_bookable,
-    has_new_rules,
+    needs_finalization,
 )
 from penncloud.services.calendars.calendars import FEATURE, Calendars
 from penncloud.services.calendars.scheduling.rooms import Room, Rooms
@@ -327,7 +327,7 @@ class BookingPages:
         return next((each for each in await self._rooms.all() if each.name == name), None)
 
     async def _check_finalized(self, settings: BookingSettings) -> None:
-        if has_new_rules(settings):
+        if needs_finalization(settings):
             await self._common.migrations.require_finalized(NEW_FORMATS)
 
     async def _check_room(self, name: str) -> None:

@@ -246,7 +246,7 @@ def check_bookable(settings: BookingSettings) -> None:
         raise BadBookingPage(tr("no day has hours that are long enough for a booking"))
 
 
-def has_new_rules(settings: BookingSettings) -> bool:
+def needs_finalization(settings: BookingSettings) -> bool:
     """Return whether the previous release would ignore or misread a setting that matters."""
     is_overnight = any(end > _DAY_MINUTES for _, end in _all_periods(settings))
     return bool(settings.dates or settings.person_limit or settings.question or is_overnight)
