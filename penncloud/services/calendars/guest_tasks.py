@@ -28,7 +28,7 @@ def task_list_item(view: CalendarView[BusyTimes]) -> GuestItem:
 
 
 async def reassign_tasks(common: Common, calendars: Calendars, guest: str, user: str) -> None:
-    """Assign a leaving guest's tasks to the user that the guest has become, or to nobody.
+    """Reassign a guest's tasks to `user`, who replaces the guest. If `user` is "", unassign them.
 
     It reads the tasks of all groups, because the guest can have left a group earlier.
     """

@@ -8,6 +8,7 @@ message is `Messages.post`.
 - `posting/`: writing and changing messages, with their files, mentions and notifications
 - `saved`: the messages that a user has saved for later, and reminders
 - `documents`: the documents of a channel
+- `calls`: who may join a channel's call
 - `text/`: from the text of a message to HTML
 - `indexing`, `search`: the text index of each channel; the search in all of them
 - `webhooks`, `slack/`: messages from programs; Slack's formats and its exports

@@ -18,5 +18,7 @@ The modules beside them work on the whole: `sharing` with its `notifications`,
 scripts, `watches` for sync clients, `damage` for unreadable cells, and the declaration in `feature`.
 `waiting_edits` saves documents before they are shared, `access_requests` asks for a share,
 `audience_documents` creates the documents of channels and events, and `audience_folders` keeps them with the
-members. `given_access` pauses shares at a revocation.
+members. `given_access` pauses shares at a revocation. `filtered_search` applies the filters of a search,
+`templates` finds and converts templates, `pdf_forms` saves filled-in PDF files, and `keyed_rows` writes the
+rows of other features to a spreadsheet.
 """

@@ -10,8 +10,10 @@
 - `filter_runs`: applying a filter to existing mail
 - `mailbox`, `bulk_changes`, `label_deletion`: folders, messages, flags and labels
 - `sharing`: who may use a mailbox; the mailboxes of groups
+- `delegation`, `assignments`: access to a colleague's mailbox; the assignees of conversations
 - `conversations`, `search`, `notifications`: grouping, finding and announcing messages
 - `sending`, `sending_limits`, `queue`: drafts, templates, outgoing mail and vacation replies
+- `merge`: a personal message for each row of a table
 - `later`: snoozed and scheduled messages
 - `lists`, `list_feature`: groups that are mailing lists
 - `unsubscribing`: leaving mailing lists elsewhere

@@ -41,7 +41,12 @@ def operations_for(rows: Sequence[Sequence[model.Value]], separator: str) -> lis
             elif text:
                 number = _number(text.strip(), mark)
                 cells.append((row, column, text if number is None else number))
-    operations: list[model.Operation] = [model.SetCells(1, cells)]
+    return [model.SetCells(1, cells), *_date_formats(dates)]
+
+
+def _date_formats(dates: list[tuple[int, int, str]]) -> list[model.Operation]:
+    """Return the operations that format dates and widen their columns. Each date is (column, row, pattern)."""
+    operations: list[model.Operation] = []
     # Dates in consecutive rows have the same difference between their row and their index.
     runs = groupby(enumerate(sorted(dates)), key=lambda x: (x[1][0], x[1][2], x[1][1] - x[0]))
     for (column, pattern, _), run in runs:

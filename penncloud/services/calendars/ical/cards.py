@@ -35,14 +35,14 @@ _OFFSETS: Final = 1_000_000
 
 @frozen
 class Place:
-    """Where a task is while it is open. `column` can be empty, or the ID of a column that does not exist."""
+    """The column and order of an open task. `column` can be empty, or name a deleted column."""
 
     column: str
     order: Decimal
 
 
 def place_of(content: CalendarObject) -> Place:
-    """Return a task's place. A task that nobody has moved on the board has the order that apps give it."""
+    """Return a task's place. Until it is moved on the board, it is ordered as in task apps."""
     task = content.main
     if _NUMBER.fullmatch(task.word(ORDER)):
         return Place(task.text(COLUMN), Decimal(task.word(ORDER)))

@@ -56,7 +56,7 @@ _Facts = tuple[Size, Annotated[int, msgspec.Meta(ge=-(2**38), le=2**38)]]
 class _Measured(Stored, frozen=True):
     blob: str
     size: Size | None  # None: the content cannot be read
-    taken: int | None = None  # Unix seconds; 0: the photo does not tell; None: 0.8 has not looked
+    taken: int | None = None  # Unix seconds; 0: the photo has no date; None: not read yet
 
 
 class _Progress(Stored, frozen=True):
@@ -69,7 +69,7 @@ class _Progress(Stored, frozen=True):
     photo_scan: str | None = ""
     size_scan: str | None = ""
     photos: int = 0  # that the scan has seen
-    has_times: bool = False  # The scans of 0.8 did not read when photos were taken.
+    has_times: bool = False  # The scan reads when photos were taken, and not only their sizes.
 
     @property
     def next_scan(self) -> float:

@@ -261,9 +261,9 @@ class SheetRoom(BaseRoom):
         return messages.Confirmed()
 
     async def _storable(self, operations: list[Operation]) -> list[Operation]:
-        """Return the operations that all servers can read. Raises UpgradePending if there is none.
+        """Leave out the chart operations until an upgrade is finalized, because old servers cannot read them.
 
-        Undoing a deletion also repairs charts. During an upgrade, it restores only the rest.
+        A change that has only those raises UpgradePending. Others, such as the undo of a deletion, go on.
         """
         others: list[Operation] = [x for x in operations if not isinstance(x, ChartOperation)]
         migrations = self._trees.storage.common.migrations

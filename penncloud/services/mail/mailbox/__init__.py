@@ -8,5 +8,6 @@
 - `views`: the starred, unread or labelled messages of all folders
 - `listings`, `uid_arrays`: the UIDs, flags and unread counts of whole folders
 - `sent_records`: what went to other servers in the last days
+- `delegates`, `withheld`: who else may use the mailbox; the private mail that they must not see
 - `cells`, `row`: how it is stored, and its jobs
 """

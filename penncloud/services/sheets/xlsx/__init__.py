@@ -9,6 +9,7 @@
 - `tables`, `attachments`: what refers to cells and has to follow them
 - `parts`: what operations would damage
 - `rules`, `comments`, `charts`, `printing`: the objects that the page shows
+- `drawings`, `chart_markup`: adding, moving and removing charts; writing their XML
 - `copying`: the copy of a sheet
 - `formulas`, `calculation`: the notations of formulas, and their values
 - `precedents`, `readers`, `dependents`: which formulas have to be calculated after an edit

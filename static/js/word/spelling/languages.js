@@ -44,8 +44,8 @@ export function winnerOf(votes) {
 /**
  * Return the names of the dictionaries for a text. A word is correct if one of them has it.
  *
- * Many files are tagged with the language of their author's computer, so the `detected` language wins. But only four languages can be
- * detected, so a text that is tagged with another one is not checked.
+ * Many files are tagged with the language of their author's computer, so the `detected` language wins. But only the languages of
+ * `COMMON_WORDS` can be detected, so a text that is tagged with another one is not checked.
  * @param {string} tag such as "de-CH" @param {string} detected a language, or ""
  * @returns {string[]}
  */
