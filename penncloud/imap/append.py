@@ -16,7 +16,7 @@ from penncloud.imap.syntax import Arguments, BadCommand, Refused
 from penncloud.platform.scheduling.long_bytes import join_pieces
 from penncloud.services.base.rights import Edit
 from penncloud.services.mail.junk.training import TrainingRequests
-from penncloud.services.mail.mailbox.folders import JUNK
+from penncloud.services.mail.mailbox.folders import DRAFTS, JUNK
 from penncloud.services.mail.message.line_ends import LineEnds
 from penncloud.services.mail.sharing.teamwork import add_from_program
 
@@ -54,6 +54,8 @@ class AppendCommand:
             mailbox.storing(self._receive(literal)) as stored,
         ):
             new_entry = evolve(stored, flags=flags, date=date)
+            if status.folder.id == DRAFTS:  # The client could not delete the earlier versions.
+                await mailbox.additions.withholding.refuse_private(stored.id)
             if found.access.is_shared:
                 # The client decides how long the upload takes.
                 again = await self._context.mail.shared.open(mailbox.name, self._user)

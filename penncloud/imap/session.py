@@ -55,6 +55,7 @@ from penncloud.services.mail.mailbox.folders import (
     NoSuchFolder,
 )
 from penncloud.services.mail.mailbox.row import MailboxClosed
+from penncloud.services.mail.mailbox.withheld import PrivateLink
 from penncloud.services.mail.sharing.shared_mailboxes import NoSuchMailbox
 from penncloud.services.mail.storage.bodies import NoSuchMessage
 from penncloud.store.table import Subscription, Unavailable
@@ -88,6 +89,7 @@ _RESPONSE_CODES: Final[Sequence[tuple[type[PennCloudError], str]]] = (
     (NoSuchMailbox, "NONEXISTENT"),
     (MailboxClosed, "NONEXISTENT"),
     (NotAllowed, "NOPERM"),
+    (PrivateLink, "CANNOT"),
     (QuotaExceeded, "OVERQUOTA"),
     (NoSuchMessage, "EXPUNGEISSUED"),
     (TooManyAttempts, "LIMIT"),

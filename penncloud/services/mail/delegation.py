@@ -35,14 +35,14 @@ from penncloud.services.mail.mailbox.delegates import (
     Delegate,
     DelegateAction,
 )
-from penncloud.services.mail.mailbox.folders import INBOX
+from penncloud.services.mail.mailbox.folders import INBOX, purpose_of
 from penncloud.services.mail.mailbox.mailbox import (
     Mailbox,
     MailboxMessage,
     NoSuchEntry,
     OpenMailbox,
 )
-from penncloud.services.mail.mailbox.row import MAX_AHEAD_S, MailboxClosed
+from penncloud.services.mail.mailbox.row import LATER, MAX_AHEAD_S, MailboxClosed, waiting_folders
 from penncloud.services.mail.mailbox.subscriptions import UNSUBSCRIBED
 from penncloud.services.mail.mailbox.withheld import (
     PIECES,
@@ -98,6 +98,7 @@ class Delegation:
         common, mailbox = self._common, self._mailbox(owner)
         await common.migrations.require_finalized(NEW_FORMATS)
         new = await self._checked(owner, user, until)
+        await _check_scheduled(mailbox)
 
         def add(old: list[Delegate]) -> list[Delegate]:
             others = [each for each in old if each.user != user]
@@ -270,10 +271,26 @@ async def _withhold_if_private(mailbox: Mailbox[Manage], message: MailboxMessage
     entry, withholding = message.entry, mailbox.additions.withholding
     if not await withholding.is_private(entry.id):
         return
-    stored = await withholding.store(WithheldMessage(message.folder, sorted(message.flags), entry))
-    with suppress(Conflict):  # It is a copy, or this is a repetition.
-        await mailbox.row.write([WITHHELD[entry.id].if_missing(), stored, *add_to_used(entry.size)])
-    await mailbox.editor.delete(message.folder, [message.uid])
+    withheld = WithheldMessage(message.folder, sorted(message.flags), entry)
+    stored = await withholding.store(withheld, f"{message.folder}/{message.uid}")
+    await mailbox.editor.take_out(message.folder, message.uid, stored, *add_to_used(entry.size))
+
+
+async def _check_scheduled(mailbox: Mailbox[Manage]) -> None:
+    """Raise BadDelegation if a scheduled message would be withheld, and thus not be sent."""
+    for folder in await waiting_folders(mailbox.row):
+        if folder.purpose != "scheduled":
+            continue
+        async for each in mailbox.all(folder.id):
+            with suppress(NoSuchMessage):
+                if await mailbox.additions.withholding.is_private(each.entry.id):
+                    raise BadDelegation(
+                        tr(
+                            "your scheduled message “{subject}” has a private link."
+                            " Send or cancel it first",
+                            subject=each.entry.subject,
+                        )
+                    )
 
 
 async def _put_back(mailbox: Mailbox[Manage], record: Record[str, WithheldMessage]) -> None:
@@ -289,7 +306,7 @@ async def _put_back(mailbox: Mailbox[Manage], record: Record[str, WithheldMessag
             summary=evolve(stored.summary, is_external=entry.is_external),
             return_path=entry.return_path,
             flags=frozenset(message.flags),
-            date=entry.date,
+            date=entry.first_date or entry.date,
             junk_reason=entry.junk_reason,
             delivered_to={mailbox.name: entry.delivered_to},
             original=entry,
@@ -298,6 +315,8 @@ async def _put_back(mailbox: Mailbox[Manage], record: Record[str, WithheldMessag
         removal = *record.replace(None), *add_to_used(-entry.size)
         if await mailbox.additions.add(folder_id, new, *removal) is None:
             await mailbox.references.release_unused(entry.reference, new.id)
+    if purpose_of(folder_id):  # Its time may have come.
+        await mailbox.row.jobs.schedule(LATER, mailbox.name)
 
 
 async def _delete_old_actions(mailbox: Mailbox[Manage]) -> bool:

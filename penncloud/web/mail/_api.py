@@ -16,6 +16,7 @@ from penncloud.services.formats.media_types import media_type
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.addresses.destinations import ListsAreOff, MembersOnly
 from penncloud.services.mail.mailbox.folders import BadFolder
+from penncloud.services.mail.mailbox.withheld import PrivateLink
 from penncloud.services.mail.message.compose import MAX_SUBJECT_CHARS, BadHeader
 from penncloud.services.mail.sending import outbox
 from penncloud.services.mail.sending.sending import ForeignSender, InvalidMessage
@@ -103,7 +104,7 @@ class _Attachments:
     Refusal(403, "foreign_sender", ForeignSender),
     Refusal(409, "list_is_off", ListsAreOff),
     Refusal(403, "members_only", MembersOnly),
-    Refusal(409, "invalid_message", (InvalidMessage, BadHeader, BadFolder)),
+    Refusal(409, "invalid_message", (InvalidMessage, BadHeader, BadFolder, PrivateLink)),
     Refusal(409, "unknown_recipients", outbox.UnknownRecipients),
     Refusal(409, "mailbox_full", outbox.MailboxesFull),
     Refusal(409, "quota_exceeded", QuotaExceeded),

@@ -384,6 +384,8 @@ class ComposePages(MessagePages):
         uid = await self._cloud.mail.drafts.undo_send(
             self._cloud.mail.outbox, user, token, message_id, self._editable(request)
         )
+        if uid is None:
+            return see_other(request, "/mail/delegates#withheld")
         return see_other(request, f"{place_of(request).url}/drafts/{uid}")
 
     async def save(self, request: WebRequest) -> bytes:

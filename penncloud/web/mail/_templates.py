@@ -22,6 +22,7 @@ from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.mailbox.cells import MAX_UID
 from penncloud.services.mail.mailbox.editor import ReplacedMeanwhile, StoredVersion
 from penncloud.services.mail.mailbox.folders import DRAFTS, BadFolder, templates_folder
+from penncloud.services.mail.mailbox.withheld import PrivateLink
 from penncloud.services.mail.message import plain_text
 from penncloud.services.mail.message.compose import BadHeader
 from penncloud.services.mail.message.contents import Item
@@ -50,6 +51,7 @@ _ERRORS: Final = {
     UnusableTemplate: 422,
     InvalidMessage: 422,
     BadHeader: 422,
+    PrivateLink: 422,
     TooLarge: 422,
     QuotaExceeded: 422,
     BadFolder: 409,

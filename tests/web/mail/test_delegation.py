@@ -1,5 +1,6 @@
 """A delegate in the pages, the API, IMAP and submission. See docs/using/mail-delegation.md."""
 
+import json
 import re
 from contextlib import closing
 from pathlib import Path
@@ -7,6 +8,8 @@ from urllib.parse import urlencode
 
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR
 from penncloud.services.base.migrations import DataVersion, UpgradePending
+from penncloud.services.base.restoration import Restoration
+from penncloud.services.mail.later.snoozing import snooze
 from penncloud.services.mail.mailbox.withheld import PIECES
 from tests.edits.open_form import OpenForm
 from tests.rights.servers import Servers
@@ -20,6 +23,7 @@ SUBMISSION = (
     f"SMTP ann@penncloud {OUTSIDER} From: Ann <ann@penncloud>\r\n%sSubject: Hi\r\n\r\nHello"
 )
 TOKEN = "ab" * 24
+LINK = f"http://localhost/reset?token={TOKEN}"
 
 
 class GrantTests(DelegationCase):
@@ -289,6 +293,72 @@ class PrivateMailTests(DelegationCase):
         self.assertEqual(self.ann.get("/mail/inbox/3/raw"), raw)
         self.assertEqual(self.wait(self.cloud.mail.usage("ann")), usage)
         self.assertFalse(self.wait(self.cloud.mail.mailbox("ann").row.has_any(PIECES)))
+
+    def test_every_copy_returns_to_its_folder(self):
+        to_herself = {"to": ["ann"], "subject": "Private", "text": LINK}
+        self.ann.do("POST /api/v1/mail/send", to_herself)
+        self.world.settle()
+        self.ann.do("IMAP SELECT INBOX ; COPY 2 Archive")
+        self.grant()
+        self.ann.do("POST /api/v1/mail/send", to_herself)
+        self.world.settle()
+        self.assert_withheld(5)
+        self.revoke()
+        found = [self.subjects(self.ann, each) for each in ("inbox", "sent", "archive")]
+        self.assertEqual([each.count("Private") for each in found], [2, 2, 1])
+
+    def test_a_snoozed_message_wakes_when_it_has_returned(self):
+        self.send_link()
+        until = self.cloud.environment.now() + 60
+        self.wait(snooze(self.cloud.mail.mailbox("ann"), [("inbox", 2)], until))
+        self.grant()
+        self.servers.clock.advance(120)
+        self.servers.run_jobs()
+        self.revoke()
+        self.servers.run_jobs()
+        self.assertEqual(self.subjects(self.ann), ["Private", "Budget"])
+
+    def test_a_scheduled_link_is_refused_instead_of_never_being_sent(self):
+        later = {"to": [OUTSIDER], "subject": "Private", "text": LINK, "send_at": self.time(600)}
+        self.ann.do("POST /api/v1/mail/send", later)
+        until = json.dumps({"until": self.time(7200)})
+        self.assertIn("“Private”", self.ann.ask(f"PUT /api/v1/mail/delegates/bob {until}").body)
+        self.servers.clock.advance(700)
+        self.assertIn("Subject: Private", self.sent_outside())
+        self.grant()
+        later["send_at"] = self.time(600)
+        answer = self.ann.ask(f"POST /api/v1/mail/send {json.dumps(later)}")
+        self.assertEqual(answer.status, 409)
+        self.assertIn("private link", answer.body)
+
+    def compose(self, action):
+        form = OpenForm(None, "/mail/compose", self.ann.get("/mail/compose"), "subject", "#compose")
+        fields = form.fields | {"to": OUTSIDER, "subject": "Private", "text": LINK}
+        return self.ann.ask(f"POST {action} multipart {urlencode(fields, doseq=True)}")
+
+    def test_a_draft_with_a_link_is_refused(self):
+        self.grant()
+        self.assertIn("private link", self.compose("/mail/save").body)
+        message = f"Subject: Private\r\n\r\n{LINK}\r\n"
+        answer = self.ann.ask(f"IMAP APPEND Drafts {{{len(message)}+}}\r\n{message}")
+        self.assertIn("NO [CANNOT]", answer.body)
+        self.assertEqual(self.subjects(self.bob, "drafts"), [])
+        self.assert_withheld(0)
+
+    def test_sending_a_link_can_be_undone(self):
+        self.grant()
+        token = self.compose("/mail/send").find(r"sent=([\w-]+)")
+        self.ann.do("POST /mail/undo-send", token=token)
+        self.assertEqual((self.sent_outside(), self.subjects(self.bob, "drafts")), ("", []))
+        self.revoke()
+        self.assertEqual(self.subjects(self.ann, "drafts"), ["Private"])
+
+    def test_restoring_the_mailbox_adds_no_second_copy(self):
+        self.send_link()
+        saved = Servers(self.servers.snapshot()).cloud.mail
+        self.grant()
+        self.wait(self.cloud.mail.restore(saved, Restoration("ann", "", lambda *_: None)))
+        self.assert_withheld(1)
 
     def test_it_is_withheld_from_the_delegates_of_a_new_owner(self):
         self.send_link()

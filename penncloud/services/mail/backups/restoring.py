@@ -34,6 +34,7 @@ from penncloud.services.mail.mailbox.keywords import label_keywords
 from penncloud.services.mail.mailbox.labels import labels_among
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.mailbox.references import mailbox_reference
+from penncloud.services.mail.mailbox.withheld import WITHHELD
 from penncloud.services.mail.message.summary import HEAD_BYTES, summarize
 from penncloud.services.mail.settings.mail_settings import change_settings, read_settings
 from penncloud.services.mail.settings.signatures import (
@@ -230,6 +231,8 @@ async def _missing(
     for folder in present:
         async for message in mailbox.all(folder.id):
             unmatched[folder.id, _key(message.entry)] += 1
+    async for each in mailbox.row.scan(WITHHELD):
+        unmatched[each.value.folder, _key(each.value.entry)] += 1
     not_in_place = []
     for folder_id, target in targets.items():
         async for message in saved.all(folder_id):

@@ -138,7 +138,8 @@ class Scheduling:
         """Store a message to be sent at `send_at`. The daily limit of recipients applies at that time.
 
         This is like `Sending.send`, for a later time.
-        A message with this token counts as sent from now on. Also raises AccessChanged, BadFolder.
+        A message with this token counts as sent from now on.
+        Also raises AccessChanged, BadFolder, PrivateLink.
         """
         mailbox, environment = self._mailbox(user), self._common.environment
         if await self.complete_earlier(user, token):
@@ -160,6 +161,7 @@ class Scheduling:
         folder = await mailbox.folder_list.for_purpose("scheduled")
         content = self._drafts.limited(user, compose(message, environment.entropy(12).hex()))
         async with mailbox.storing(content) as stored:
+            await mailbox.additions.withholding.refuse_private(stored.id)
             entry = evolve(
                 stored,
                 token=sent_mark(user, token),

@@ -261,7 +261,7 @@ class Additions:
         return [
             TOMBSTONES[entry.id].if_missing(),
             counters_of(folder_id).last_uid.add(1, MAX_UID),
-            await self.withholding.store(message),
+            await self.withholding.store(message, new_entry.token),
             RELEASED[entry.id, entry.reference].mark(),
         ]
 

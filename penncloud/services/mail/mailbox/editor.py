@@ -152,8 +152,9 @@ class Editor:
 
         Both happen in one mutation. `kind` is the reference of the previous one.
         Raises OutdatedRevision, the errors of `Additions`, and ReplacedMeanwhile if the previous one is not
-        the `expected` one.
+        the `expected` one. Raises PrivateLink.
         """
+        await self._additions.withholding.refuse_private(new_entry.id)
         previous = expected or await self.find_version(
             folder_id, new_entry.summary.message_id, kind
         )
@@ -367,6 +368,11 @@ class Editor:
         await self._follow_scheduled(folder_id)
         return deleted
 
+    async def take_out(self, folder_id: str, uid: int, *more: SubOperation) -> None:
+        """Delete a message and apply `more` in one mutation. If the message is gone, do nothing."""
+        entries = await self._delete_batch(folder_id, [uid], *more)
+        await self._references.release_deleted(entries.values())
+
     async def _follow_scheduled(self, *changed_folders: str) -> None:
         """Let a group's members see at once that a scheduled reply is canceled, or waits again."""
         if "scheduled" in map(purpose_of, changed_folders):
@@ -374,7 +380,9 @@ class Editor:
                 await self._row.jobs.schedule(LATER, self._row.owner)
 
     @retry_on_conflict
-    async def _delete_batch(self, folder_id: str, uids: Sequence[int]) -> dict[int, Entry]:
+    async def _delete_batch(
+        self, folder_id: str, uids: Sequence[int], *more: SubOperation
+    ) -> dict[int, Entry]:
         messages = await self._row.select(MESSAGES.under(folder_id), uids)
         if not messages:
             return {}
@@ -383,7 +391,7 @@ class Editor:
         operations += change_counters(folder_id, removed=_flags(messages))
         operations += add_to_used(-sum(entry.size for entry in deleted.values()))
         operations.append(self._log_removal(folder_id, deleted))
-        await self._row.change(operations)
+        await self._row.change([*operations, *more])
         await self._log_loss("deleted", folder_id, deleted.values())
         return deleted
 

@@ -12,14 +12,19 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from functools import partial
+from hashlib import sha256
 from typing import Final
 
 from attrs import frozen
+from msgspec.structs import replace
 
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import tr
 from penncloud.platform.stored import Stored
 from penncloud.services.base.records import BYTES, HEX, TEXT, json_of
 from penncloud.services.base.rights import Edit, Manage
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS, Entry
+from penncloud.services.mail.mailbox.delegates import DELEGATES
 from penncloud.services.mail.mailbox.row import MailboxRow
 from penncloud.services.mail.message import login_links
 from penncloud.services.mail.storage.bodies import Bodies
@@ -30,8 +35,23 @@ _PIECE_BYTES: Final = 512 * 1024
 _VALID_LINKS_S: Final = 28 * 86_400
 
 
+class PrivateLink(PennCloudError):
+    """A message was not stored, because it would be withheld, and could then not be edited or sent."""
+
+    def __init__(self) -> None:
+        super().__init__(
+            tr(
+                "a message with a private link cannot be saved or scheduled while the mailbox"
+                " has a delegate. Send it now, or remove the link"
+            )
+        )
+
+
 class WithheldMessage(Stored, frozen=True):
-    """A withheld message, with the folder and the flags that it gets when it returns."""
+    """A withheld message, with the folder and the flags that it gets when it returns.
+
+    Its entry has an id of its own, because several copies can share a body.
+    """
 
     folder: str
     flags: list[str]
@@ -70,16 +90,24 @@ class Withholding:
         start = await self._bodies.read_all(id_, login_links.MAX_CLEANED_BYTES)
         return await self._row.environment.run_in_thread(partial(login_links.has_secrets, start))
 
-    async def store(self, message: WithheldMessage) -> SubOperation:
-        """Copy the content of a message. Return the operation that completes the withholding."""
-        id_, number = message.entry.id, 0
-        async with aclosing(self._bodies.read(id_)) as pieces:
+    async def refuse_private(self, id_: str) -> None:
+        """Raise PrivateLink if the mailbox would withhold a message."""
+        if await self._row.get(DELEGATES) and await self.is_private(id_):
+            raise PrivateLink
+
+    async def store(self, message: WithheldMessage, copy: str) -> SubOperation:
+        """Copy the content of a message. Return the operation that completes the withholding.
+
+        `copy` tells it from the other messages with the same body.
+        """
+        id_, number = f"{message.entry.id}-{sha256(copy.encode()).hexdigest()[:12]}", 0
+        async with aclosing(self._bodies.read(message.entry.id)) as pieces:
             async for piece in pieces:
                 for start in range(0, len(piece), _PIECE_BYTES):
                     content = piece[start : start + _PIECE_BYTES]
                     await self._row.write([PIECES[id_, number].put(content)])
                     number += 1
-        return WITHHELD[id_].put(message)
+        return WITHHELD[id_].put(replace(message, entry=replace(message.entry, id=id_)))
 
 
 async def read_withheld(row: MailboxRow[Manage], id_: str) -> AsyncGenerator[bytes]:

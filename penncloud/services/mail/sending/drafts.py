@@ -21,6 +21,7 @@ from penncloud.services.mail.mailbox.cells import DRAFT, SEEN, Revision
 from penncloud.services.mail.mailbox.editor import StoredVersion
 from penncloud.services.mail.mailbox.folders import DRAFTS
 from penncloud.services.mail.mailbox.mailbox import Mailbox
+from penncloud.services.mail.mailbox.withheld import PrivateLink
 from penncloud.services.mail.message.summary import Summary
 from penncloud.services.mail.queue.items import Item, LeaseLost
 from penncloud.services.mail.sending.outbox import Outbox, TooLarge
@@ -53,7 +54,7 @@ class Drafts:
         """Store a draft and delete its previous version. Return its UID.
 
         `content` is a message with a Message-ID. Raises TooLarge, QuotaExceeded, OutdatedRevision,
-        ReplacedMeanwhile, Unavailable; then the previous version still exists.
+        ReplacedMeanwhile, PrivateLink, Unavailable; then the previous version still exists.
         """
         async with mailbox.storing(self.limited(mailbox.name, content)) as new_entry:
             draft = evolve(_as_draft(new_entry), revision=revision)
@@ -71,21 +72,23 @@ class Drafts:
 
     async def undo_send(
         self, outbox: Outbox, user: str, token: str, message_id: str, mailbox: Mailbox[Edit]
-    ) -> int:
+    ) -> int | None:
         """Cancel a message that was sent with a delay, and save it as a draft. Return the draft's UID.
 
         `message_id` is that of the draft. It must be new, because a token sends only one message. If this
         server fails meanwhile, another one sends the message. `mailbox` gets the draft.
-        Raises AlreadySent and the errors of `save`.
+        Return None if it is withheld from delegates. Raises AlreadySent and the errors of `save`.
         """
         claimed = await outbox.claim_unsent(user, token)
         if claimed is None:
             raise AlreadySent
-        uid = await self.save(mailbox, _draft_content(mailbox, claimed.item, message_id))
+        content = self.limited(mailbox.name, _draft_content(mailbox, claimed.item, message_id))
+        async with mailbox.storing(content) as new_entry:
+            uid = await _add_unsent(mailbox, new_entry)
         try:
             await outbox.cancel(claimed, "Sending was undone")
         except LeaseLost as error:
-            await mailbox.editor.delete(DRAFTS, [uid])
+            await mailbox.editor.delete(DRAFTS, [uid] if uid else [])
             raise AlreadySent from error
         return uid
 
@@ -93,8 +96,17 @@ class Drafts:
 async def save_unsent(mailbox: Mailbox[Edit], item: Item, message_id: str) -> str:
     """Save a submission as the draft with this Message-ID, even above the quota. Return its subject."""
     async with mailbox.storing(_draft_content(mailbox, item, message_id)) as new_entry:
-        await mailbox.editor.replace(DRAFTS, _as_draft(new_entry))
+        await _add_unsent(mailbox, new_entry)
     return new_entry.summary.subject
+
+
+async def _add_unsent(mailbox: Mailbox[Edit], new_entry: NewEntry) -> int | None:
+    """Add a message that was not sent to Drafts. Return its UID, or None if it is withheld."""
+    try:
+        return await mailbox.editor.replace(DRAFTS, _as_draft(new_entry))
+    except PrivateLink:
+        await mailbox.additions.add(DRAFTS, _as_draft(new_entry))
+        return None
 
 
 def _as_draft(entry: NewEntry) -> NewEntry:

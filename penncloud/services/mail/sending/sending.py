@@ -14,6 +14,7 @@ from penncloud.services.formats.addresses import Address, BadAddress, NamedAddre
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.addresses.destinations import ListsAreOff, MembersOnly
 from penncloud.services.mail.addresses.local_addresses import LocalAddresses
+from penncloud.services.mail.mailbox.withheld import PrivateLink
 from penncloud.services.mail.message.compose import OutgoingMessage, compose
 from penncloud.services.mail.message.directions import with_directions
 from penncloud.services.mail.sending.outbox import (
@@ -42,6 +43,7 @@ REFUSALS: Final = (
     ListsAreOff,
     MembersOnly,
     MailboxesFull,
+    PrivateLink,
     QuotaExceeded,
     TooManyRecipients,
     TooLarge,
