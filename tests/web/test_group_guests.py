@@ -10,6 +10,7 @@ from penncloud.services.mail.addresses.destinations import Author
 from penncloud.services.mail.sharing.shared_mailboxes import NoSuchMailbox
 from tests.rights.rows.documents import ADDRESS
 from tests.rights.ways import begin
+from tests.rights.world import PASSWORD
 from tests.visibility.model import GUEST
 from tests.visibility.world import LIST, TEAM
 from tests.web.group_case import MEMBER, GroupCase
@@ -130,6 +131,14 @@ class RightsTests(MemberCase):
         self.guest.do(f"POST /calendar/{CALENDAR}/tick/{name}", is_done="yes")
         self.assertIn("Sign the report", self.ann.get(f"/tasks?list={CALENDAR}&done=1"))
 
+    def test_guest_finds_only_the_tasks_of_the_group(self):
+        name = self.add_task(self.ann)
+        self.ken.do(f"PUT /api/v1/calendars/default/shares/{TEAM}", {"right": "read"})
+        self.ken.do("POST /calendar/tasks", calendar="default", title="Sign the tenancy")
+        found = self.guest.get("/search?q=sign&kind=task")
+        self.assertIn(f"/calendar/{CALENDAR}/tasks/{name}", found)
+        self.assertNotIn("tenancy", found)
+
     def test_guest_assigns_only_members(self):
         request = f"POST /calendar/tasks calendar={CALENDAR}&title=x&assignee="
         self.assertEqual([self.guest.ask(request + x).status for x in ("ken", "zed")], [400, 400])
@@ -243,6 +252,20 @@ class NotesTests(GroupCase):
         self.assertNotIn("data-document", self.guest.get(f"/file/edit?id={self.notes}"))
         self.ann.do(self.action)
         self.assertIn("data-document", self.guest.get(f"/file/edit?id={self.notes}"))
+
+    def test_promoted_guest_keeps_the_notes_until_they_are_withdrawn(self):
+        self.ann.do(self.action)
+        guests = self.cloud.feature(JoiningFeature).guests
+        self.wait(guests.promote("admin", GUEST, "gina", "http://localhost"))
+        self.admin.do("PUT /api/v1/users/gina/password", {"password": PASSWORD})
+        self.world.log_in("gina", "gina")
+        gina, notes = self.world.clients["gina"], f"/file/edit?id={self.notes}"
+        self.assertIn("data-document", gina.get(notes))
+        self.ann.do(self.action)
+        self.assertIn("data-document", gina.get(notes))
+        self.assertEqual(self.admin.ask(f"GET /api/v1/guests/{GUEST}").status, 404)
+        self.ann.do(self.action, withdraw="yes")
+        self.assertNotIn("data-document", gina.get(notes))
 
     def test_the_rule_for_adding_guests_applies(self):
         self.admin.do("POST /admin/guests/mode", guests="administrators")

@@ -197,8 +197,6 @@ class CalendarsFeature(Feature):
     async def search(
         self, user: str, query: SearchQuery, limit: int, kind: ResultKind, after: str
     ) -> Found:
-        if kind == TASK and is_guest(user):  # Only those of a guest's groups have pages.
-            return Found()
         return await self._search.find(user, query, limit=limit, after=after, kind=kind)
 
     async def membership_changed(self, group: str, user: str, *, is_member: bool) -> None:
@@ -220,6 +218,7 @@ class CalendarsFeature(Feature):
     async def promote_guest(self, guest: str, user: str) -> None:
         await self._common.grants.copy_received(FEATURE, guest, user)
         await reassign_tasks(self._common, self.calendars, guest, user)
+        await self.notes_guests.pass_on(self.calendars, guest, user)
         await self.delete(guest)
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:

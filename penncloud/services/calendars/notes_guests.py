@@ -7,6 +7,7 @@ later needs another request, and one who is removed loses the notes.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Final
 
 from attrs import frozen
@@ -14,14 +15,18 @@ from attrs import frozen
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.rights import Edit, NotAllowed
+from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.event_notes import EventNotes, can_add_notes
 from penncloud.services.calendars.ical.fields import BadEvent
-from penncloud.services.calendars.notes_index import AUDIENCE_KEY, audience_name
+from penncloud.services.calendars.notes_index import AUDIENCE_KEY, audience_name, names_with_notes
 from penncloud.services.calendars.scheduling.notes_rights import NotesRights
 from penncloud.services.calendars.view import BusyTimes, CalendarView, Item, ObjectChanged
+from penncloud.services.collections.collections import NoSuchCollection
 from penncloud.services.common import Common
 from penncloud.services.cooperation import Document, SharedDocuments
 from penncloud.services.identity.guests.recipients import invite_addresses
+from penncloud.services.identity.rows import is_guest
+from penncloud.services.identity.skipped_items import skipping
 
 MAX_NOTES_GUESTS: Final = 50
 
@@ -61,10 +66,12 @@ class NotesGuests:
                 )
             )
         guests = self._common.guests
-        names = await invite_addresses(guests, view.user, addresses, BadEvent)
-        new = {*names} - await self._rights.guests(item, view.owner)
-        await self._give(view.require(Edit), item, dict(zip(addresses, names, strict=True)))
-        for each in sorted(new):
+        given = await self._rights.given(item, view.owner)
+        users = {address: holder for address, holder in given.items() if not is_guest(holder)}
+        others = [each for each in addresses if each not in users]
+        names = await invite_addresses(guests, view.user, others, BadEvent)
+        await self._give(view.require(Edit), item, users | dict(zip(others, names, strict=True)))
+        for each in sorted({*names} - {*given.values()}):
             await guests.tell(view.user, each, document.name, document.path)
         return addresses
 
@@ -75,6 +82,28 @@ class NotesGuests:
         documents = self._common.offered(SharedDocuments)
         await documents.audience_changed(audience_name(item.notes[AUDIENCE_KEY]))
         await self._give(view.require(Edit), item, {})
+
+    async def pass_on(self, calendars: Calendars, guest: str, user: str) -> None:
+        """Give a guest's notes to the user that the guest has become. It reads all events with notes."""
+        common = self._common
+        if (account := await common.accounts.get(user)) is None:
+            return
+        owners = [each async for each in common.accounts.names()]
+        owners += [each.name for each in await common.groups.all()]
+        for owner in owners:
+            for view in await calendars.owned_by(owner):
+                with suppress(NoSuchCollection):
+                    for name in await names_with_notes(view.stored()):
+                        async with skipping(common.table, guest, f"{owner}/{name}"):
+                            await self._replace(view, name, guest, account.identity)
+
+    async def _replace(self, view: CalendarView[Edit], name: str, guest: str, user: str) -> None:
+        for item in await view.get_many([name]):
+            given = await self._rights.given(item, view.owner)
+            if guest in given.values():
+                await self._give(
+                    view, item, {x: user if y == guest else y for x, y in given.items()}
+                )
 
     async def _open(self, view: CalendarView[BusyTimes], name: str) -> tuple[Item, Document]:
         item = await view.get(name)

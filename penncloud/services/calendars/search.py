@@ -109,7 +109,8 @@ class EventSearch:
     async def _page(
         self, reads: _Reads, query: SearchQuery, limit: int, position: int, kind: ResultKind
     ) -> Found:
-        views, ranges, now = reads.views or (), tuple(query.ranges), self._common.environment.now()
+        views = [each for each in reads.views or () if kind is not TASK or each.shows_tasks]
+        ranges, now = tuple(query.ranges), self._common.environment.now()
         valid_until(0)  # Each result has its next occurrence.
         results, found = list[Result](), list[_Candidates]()
         end, ordered_at = position + _MAX_CHECKED, now - now % _KEPT_S

@@ -31,13 +31,14 @@ from penncloud.services.collections.collections import etag_of
 from penncloud.services.common import Common
 from penncloud.services.cooperation import SharedDocuments
 from penncloud.services.identity.accounts import Account, find_account
+from penncloud.services.identity.rows import is_guest
 from penncloud.store.table import StorageFailed, Unavailable
 
 # Keys of `Item.notes`.
 _LISTED: Final = "listed"
-_GUESTS: Final = (
-    "guests"  # the outside attendees who were given the notes: names by `_digest` of addresses
-)
+# The outside attendees who were given the notes, by the `_digest` of their addresses: the name of a
+# guest, or the identity of the user that the guest has become.
+_GUESTS: Final = "guests"
 _ROUND: Final = "guests-round"  # the value of `WITHDRAWALS` when they were given the notes
 _CLOCK_SKEW_S: Final = 5.0
 _KEPT_S: Final = 3600.0
@@ -166,10 +167,23 @@ class NotesRights:
         return sorted(x for x in listed if "@" in x and not self._addresses.post.is_local(x))
 
     async def guests(self, item: Item, owner: str) -> set[str]:
-        """Return the names of the guests who were given an event's notes, and are still its attendees."""
-        guests = set(_attending_guests(item.content, item.notes).values())
-        is_valid = guests and item.notes.get(_ROUND) == await self._round(item, owner)
-        return guests if is_valid else set()
+        """Return the names of the outside attendees who have an event's notes."""
+        return {name_of(Identity(each)) for each in (await self.given(item, owner)).values()}
+
+    async def given(self, item: Item, owner: str) -> dict[str, str]:
+        """Return the valid part of what `giving` has stored, by the addresses of the present attendees."""
+        stored = _attending_guests(item.content, item.notes)
+        if not stored or item.notes.get(_ROUND) != await self._round(item, owner):
+            return {}
+        found = {x: stored.get(_digest(x)) for x in self.outside_attendees(item.content)}
+        return {x: holder for x, holder in found.items() if holder and await self._exists(holder)}
+
+    async def _exists(self, holder: str) -> bool:
+        """Return False for a user who has been deleted, even if another one has the name now."""
+        if is_guest(name := name_of(Identity(holder))):
+            return True
+        account = await find_account(self._common.table, name)
+        return account is not None and account.identity == holder
 
     async def giving(self, item: Item, owner: str, guests: Mapping[str, str]) -> dict[str, str]:
         """Return the entries of `Item.notes` that give the notes to exactly these guests, by addresses."""
