@@ -79,7 +79,7 @@ class OfficeJourney(Journey):
         page.get_by_role("button", name="Choose from Files").click()
         page.get_by_label("donors.csv").check()
         page.get_by_role("button", name="Choose", exact=True).click()
-        expect(page.get_by_label("Link to a spreadsheet or form")).not_to_be_empty()
+        expect(page.get_by_label("Link to the table")).not_to_be_empty()
         self.check_page(sender)
         page.get_by_role("button", name="Show the preview").click()
         expect(page.locator("#preview")).to_contain_text("Thank you, Donata")

@@ -36,6 +36,7 @@ from tests.rights.rows import (
     files,
     forms,
     mail,
+    mail_merge,
 )
 from tests.rights.servers import Servers, Snapshot
 from tests.rights.table import ADMIN, GUEST, MANAGER, OWNER
@@ -244,6 +245,14 @@ STATES = {
             by(ADMIN, 'PATCH /api/v1/groups/gazette {"mailing_list": false}'),
             owner="gazette",
             shows="kim@example.org",
+        ),
+    ],
+    "mail_merges": [
+        state(
+            "sent_merge",
+            on(mail_merge.MERGE, f"POST {mail_merge.PAGE} action=send"),
+            Servers.run_jobs,
+            shows=",Email sent,",
         ),
     ],
     "other_accounts": [

@@ -270,4 +270,5 @@ class SendingTests(MergeCase):
     def test_nothing_is_sent_after_a_restore(self):
         self.merge = self.do(self.preparing())
         self.do(self.feature.repair_restored(b"mail-merges/ada"))
+        self.assertEqual(self.statuses(), ["unknown"] * 3)
         self.failureResultOf(self.merges.start("ada", self.merge.id, (), SYSTEM), BadMerge)

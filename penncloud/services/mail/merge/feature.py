@@ -61,7 +61,9 @@ class MailMergeFeature(Feature):
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         for each in await self.merges.all(owner):
-            yield ExportedFile(f"{each.id}.csv", self.merges.as_csv(owner, each), each.changed_s)
+            if each.sent or each.failed:  # Otherwise it has only copies of other data.
+                results = self.merges.as_csv(owner, each)
+                yield ExportedFile(f"{each.id}.csv", results, each.changed_s)
 
     async def repair_restored(self, row: bytes) -> None:
         """End all merges for good, also previews: each may have been sent since the backup."""

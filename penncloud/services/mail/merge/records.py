@@ -21,7 +21,7 @@ MERGE_JOB: Final = JobKind("mail-merges", "Sends the mail merges of a user, and 
 State = Literal["incomplete", "preview", "sending", "stopped", "ended", "done"]
 Problem = Literal["address", "misfit", "duplicate", "empty"]
 ACCEPTABLE: Final[tuple[Problem, ...]] = ("duplicate", "empty")
-# "unknown": sending was interrupted for so long that a repetition might send the message twice.
+# "unknown": the row may have been sent before a long interruption, or after the restored backup.
 Result = Literal["sent", "failed", "unknown"]
 Status = Result | Literal["skipped", "waiting", "not_sent"]
 
@@ -105,6 +105,8 @@ class Merge(Stored, frozen=True, omit_defaults=True):
             return row.result
         if not self.wants(row):
             return "skipped"
+        if self.state == "ended":
+            return "unknown"
         return "waiting" if self.state in ("preview", "sending") else "not_sent"
 
 
