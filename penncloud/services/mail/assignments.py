@@ -42,7 +42,7 @@ def assignee_of(conversation: Iterable[MailboxMessage]) -> str:
 
 
 async def assign(common: Common, access: MailboxAccess, message: MailboxMessage, user: str) -> None:
-    """Assign the conversation of a message to a user, or to nobody for "". Raises BadAssignment."""
+    """Assign a message's conversation to `user`, or unassign it if `user` is "". Raises BadAssignment."""
     mailbox, thread = access.require(Edit), message.entry.thread
     keywords = {await _label_for(common, access, user)} if user else set()
     by_folder: dict[str, list[int]] = {}

@@ -45,7 +45,7 @@ def operations_for(rows: Sequence[Sequence[model.Value]], separator: str) -> lis
 
 
 def _date_formats(dates: list[tuple[int, int, str]]) -> list[model.Operation]:
-    """Return the operations that format dates and widen their columns. Each date is (column, row, pattern)."""
+    """Return operations that format dates and widen their columns. A date is (column, row, pattern)."""
     operations: list[model.Operation] = []
     # Dates in consecutive rows have the same difference between their row and their index.
     runs = groupby(enumerate(sorted(dates)), key=lambda x: (x[1][0], x[1][2], x[1][1] - x[0]))

@@ -15,7 +15,7 @@ from penncloud.services.word.contents import Contents, descendants
 from penncloud.services.word.package import attribute
 
 _TRACKED_TEXTS: Final = frozenset({"ins", "del", "moveFrom", "moveTo"})
-# Each counts as one character, as in static/js/word/editor/authorship.js.
+# Each of these elements counts as one character, as in static/js/word/editor/authorship.js.
 _SIGNS: Final = frozenset({"tab", "br", "drawing", "footnoteReference", "endnoteReference"})
 
 

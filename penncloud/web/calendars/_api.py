@@ -396,7 +396,7 @@ class NotesGuests(msgspec.Struct):
 
 @api.route("PUT", _EVENT + "/notes/guests", *_REFUSALS)
 async def share_event_notes(call: Call, calendar: str, name: str) -> NotesGuests:
-    """Let the present outside attendees of an event edit its notes. They become guests, and get a link."""
+    """Let an event's current outside attendees edit its notes. They become guests, and get a link."""
     view = await call.cloud.calendars.open(call.user, calendar)
     return NotesGuests(await call.cloud.feature(CalendarsFeature).notes_guests.give(view, name))
 

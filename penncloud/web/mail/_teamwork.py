@@ -119,7 +119,7 @@ class Teamwork(msgspec.Struct):
 
 
 class NewAssignee(Body, frozen=True):
-    """A user who can answer mail in the mailbox, or null for nobody."""
+    """The new assignee, who must be able to answer mail in the mailbox. Null removes the assignee."""
 
     user: Name | None
 

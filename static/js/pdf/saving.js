@@ -1,5 +1,6 @@
 // Saves a PDF file that is being filled in, and knows whether it has unsaved changes.
 
+import { newId } from "../core/ids.js";
 import { persisting, upload } from "../core/upload.js";
 import { saveWithDrawings } from "./drawn-text.js";
 
@@ -37,8 +38,7 @@ export class PdfSaver {
     // If an earlier save has arrived after all, only its repetition tells the new ETag.
     await this.#send();
     if (this.hasChanges) {
-      const id = crypto.getRandomValues(new Uint32Array(4)).reduce((text, part) => text + part.toString(16).padStart(8, "0"), "");
-      this.#unconfirmed = { id, hash: this.#hash, content: await this.content() };
+      this.#unconfirmed = { id: newId(), hash: this.#hash, content: await this.content() };
       await this.#send();
     }
   }

@@ -1,4 +1,4 @@
-"""The mails to visitors other than invitations. None of them has anything that a visitor has typed."""
+"""The mails to visitors other than invitations. They contain no text that a visitor has typed."""
 
 from __future__ import annotations
 

@@ -85,7 +85,7 @@ class Visit:
     """A booking as its visitor sees it.
 
     host: the user who is told of the visitor's changes. It is unknown for a group without a manager.
-    invitation: whether the latest one has gone out. A host who books the own page gets none.
+    invitation: whether the latest one has gone out. A host who books their own page gets none.
     is_host_absent: the booking is with a person whose account is disabled.
     page: where the visitor can choose another time, or None. wish: what such a time must allow.
     event: that of a confirmed booking, with its calendar as the host sees it.
@@ -181,7 +181,7 @@ class Visits(BookingVisitors):
         calendar, item = found
         view, event = await self._subjects.host_view(booking.host, calendar), item.content.main
         lines = attendees(event)
-        # A host who books the own page does not become an attendee.
+        # A host who books their own page does not become an attendee.
         known = [*lines, *self._feature.scheduling.addresses.personal(name_of(booking.host))]
         address = next((each for each in known if digest(each) == booking.visitor), "")
         occurrence = item.content.find("")
@@ -190,7 +190,7 @@ class Visits(BookingVisitors):
         start_s, end_s = map(int, occurrence.span(ZoneInfo(booking.time_zone)))
         line = lines.get(address)
         is_over = start_s <= self._common.environment.now()
-        if line and not is_over and await self._has_only_cancellation(view, line):
+        if line and not is_over and await self._is_still_canceled_for(view, line):
             return visit
         visit = evolve(
             visit,
@@ -205,7 +205,7 @@ class Visits(BookingVisitors):
         )
         if is_over:
             return visit
-        return await self._changeable(visit, view, item)
+        return await self._with_host_and_page(visit, view, item)
 
     async def url(self, owner: str, booking_id: str) -> str:
         """Return the secret URL of a confirmed booking."""
@@ -270,8 +270,10 @@ class Visits(BookingVisitors):
     async def _signature(self, owner: str, booking_id: str) -> str:
         return digest(await self._tokens.sign(f"booking {owner} {booking_id}"))
 
-    async def _changeable(self, visit: Visit, view: CalendarView[Manage], item: Item) -> Visit:
-        """Add to a coming booking who hosts it now, and where and how it can be moved."""
+    async def _with_host_and_page(
+        self, visit: Visit, view: CalendarView[Manage], item: Item
+    ) -> Visit:
+        """Complete an upcoming booking with its current host, and the page at which it can be moved."""
         known = await self._subjects.pages_of(visit.owner)
         is_for_room, page = known.is_for_room(item), known.page_of(item.uid)
         account = await self._common.accounts.get(view.owner)
@@ -301,7 +303,7 @@ class Visits(BookingVisitors):
             event=(view, shown),
         )
 
-    async def _has_only_cancellation(self, view: CalendarView[Manage], visitor: Property) -> bool:
+    async def _is_still_canceled_for(self, view: CalendarView[Manage], visitor: Property) -> bool:
         """Return whether a booking is restored, and its visitor has not been invited again."""
         if not is_uninvited(visitor):
             return False
@@ -354,7 +356,7 @@ def booking_path(owner: str, secret: str) -> str:
 
 
 def for_user(booking_id: str) -> str:
-    """Return the last part of the link at which a logged-in user opens the own booking."""
+    """Return the last part of the link at which a logged-in user opens their booking."""
     return f"{booking_id}.{_FOR_USER}"
 
 

@@ -70,7 +70,7 @@ def set_assignee(task: Component, attendee: Property | None, domain: str) -> Non
 def with_replaced_assignee(
     content: CalendarObject, name: str, domain: str, attendee: Property | None
 ) -> CalendarObject:
-    """Return the task with `attendee`, or nobody, in place of one assignee."""
+    """Return the task with the assignee `name` replaced by `attendee`, or removed if that is None."""
     calendar = content.calendar.copy()
     for task in calendar.named("VTODO"):
         kept = [x for x in task.properties if x.name != "ATTENDEE" or _name_in(x, domain) != name]

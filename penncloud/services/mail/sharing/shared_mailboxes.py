@@ -56,7 +56,7 @@ class NoSuchMailbox(PennCloudError):
 
 @frozen
 class MailboxAccess:
-    """A mailbox, and what a user may do in it. `group` is None for the mailbox of a user."""
+    """A user's access to a mailbox. `group` is None unless a group owns the mailbox."""
 
     mailbox: Mailbox[Read]
     user: str

@@ -11,7 +11,7 @@ import { childrenOf, findNode, replacingRoot, withChildren } from "./xml-tree.js
 const CELL_MARGIN_TWIPS = "108";
 
 /** Return the children of a table's properties, with its direction and cell margins. @param {XmlNode} properties */
-function completed({ id, children = [] }) {
+function withDirectionAndMargins({ id, children = [] }) {
   // The library's element for the table's width has the right namespace and prefix, and the attributes of a margin.
   const [width] = childrenOf({ id, children }, "tblW");
   const attributes = width.attributes?.map((each) => ({ ...each, value: each.localName === "type" ? "dxa" : CELL_MARGIN_TWIPS }));
@@ -33,7 +33,7 @@ export function insertTable(engine, command) {
     }
     const part = surface.session.partFor(surface.storyScope());
     const [properties] = childrenOf(findNode(part.root, tableId), "tblPr");
-    const root = withChildren(part.root, properties.id, completed(properties));
+    const root = withChildren(part.root, properties.id, withDirectionAndMargins(properties));
     surface.applyAutomationOps(() => [], surface.storyScope(), [replacingRoot(part, root)]);
   });
 }
