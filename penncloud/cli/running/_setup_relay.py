@@ -9,7 +9,7 @@ from typing import Final
 
 from penncloud.cli.running.install import has_systemd
 from penncloud.deploy.relay.keeper import find_coturn
-from penncloud.services.cluster.relay_calls import INSTALL_COMMAND
+from penncloud.services.calls.relay_reports import INSTALL_COMMAND
 
 # Masking comes first, because the package would start its own service on the relay's port.
 _STEPS: Final = (

@@ -23,7 +23,7 @@ from penncloud.platform.children.supervisor import ProcessExit, RestartPolicy, S
 from penncloud.platform.config import Agent, Cluster, Lb, cluster_section, read_file, section
 from penncloud.platform.connections.floating_ports import announced_floating
 from penncloud.rpc.protocol import Calls, RpcProtocol
-from penncloud.services.cluster.relay_calls import START_S, RelayReport, RunRelay
+from penncloud.services.calls.relay_reports import START_S, RelayReport, RunRelay
 
 _MODULE: Final = "penncloud.taps.relay"
 _POLL_S: Final = 0.05

@@ -21,8 +21,8 @@ from penncloud.platform.turn_credentials import Ticket
 from penncloud.rpc.errors import RpcError
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.signed_tokens import SignedTokens
+from penncloud.services.calls.relay_reports import RelayReport, RunRelay, relay_findings, run_relays
 from penncloud.services.calls.rooms import Room
-from penncloud.services.cluster.relay_calls import RelayReport, RunRelay, relay_findings, run_relays
 from penncloud.services.common import Common
 from penncloud.store.table import Unavailable
 

@@ -12,15 +12,12 @@ import msgspec
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
-from penncloud.rpc.client import RpcClient
 from penncloud.rpc.errors import CallFailed, Disconnected, RpcError
+from penncloud.services.base.agents import call_agent, live_agents
 from penncloud.services.base.edits import EditConflict, FieldConflict
 from penncloud.services.base.findings import Finding
 from penncloud.services.cluster.dns_report import DnsReport, Provider
-from penncloud.store.client.directory import ClusterView, NodeInfo, ServerDirectory
-
-_CONNECT_TIMEOUT_S: Final = 3.0
-
+from penncloud.store.client.directory import ServerDirectory
 
 # Less than a load balancer waits for a page.
 CALL_TIMEOUT_S: Final = 100.0
@@ -50,30 +47,6 @@ class Leftover(msgspec.Struct, frozen=True):
 
 class Leftovers(msgspec.Struct, tag="agent-leftovers", frozen=True):
     leftovers: list[Leftover]
-
-
-def live_agents(view: ClusterView) -> list[NodeInfo]:
-    return [each for each in view.nodes if each.role == "agent" and each.state != "dead"]
-
-
-async def call_agent[T](
-    environment: Environment,
-    agent: NodeInfo,
-    call: msgspec.Struct,
-    answer: type[T],
-    timeout_s: float,
-) -> T:
-    """Send an RPC request to an agent, and return its response.
-
-    Raises RpcError. Agents on manually configured hosts respond with BAD_MESSAGE.
-    """
-    client = RpcClient(environment, agent.host, agent.port, roles=("agent",))
-    client.start()
-    try:
-        connection = await client.when_connected(_CONNECT_TIMEOUT_S)
-        return await connection.call(call, answer, timeout_s)
-    finally:
-        await client.stop()
 
 
 class GuardedCall(msgspec.Struct, frozen=True):

@@ -9,9 +9,10 @@ from attrs import frozen
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import tr, trc
 from penncloud.rpc.errors import RpcError
+from penncloud.services.base.agents import call_agent
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.findings import Finding
-from penncloud.services.cluster.agent_calls import Leftover, Leftovers, ListLeftovers, call_agent
+from penncloud.services.cluster.agent_calls import Leftover, Leftovers, ListLeftovers
 from penncloud.store.client.directory import ClusterView, NodeInfo
 from penncloud.store.coordinator.machines import machine_of
 

@@ -15,13 +15,12 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import Listed, tr
 from penncloud.rpc.endpoints import can_connect
 from penncloud.rpc.errors import RpcError
+from penncloud.services.base.agents import call_agent, live_agents
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.findings import Finding
 from penncloud.services.cluster.agent_calls import (
     CheckNetwork,
     NetworkFindings,
-    call_agent,
-    live_agents,
 )
 from penncloud.services.formats.addresses import ascii_domain
 from penncloud.store.client.directory import ClusterView, NodeInfo

@@ -7,7 +7,7 @@ from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.deploy.relay.keeper import RelayKeeper
-from penncloud.services.cluster.relay_calls import RelayReport, RunRelay, relay_findings
+from penncloud.services.calls.relay_reports import RelayReport, RunRelay, relay_findings
 
 
 class KeeperTests(SynchronousTestCase):

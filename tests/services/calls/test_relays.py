@@ -2,8 +2,8 @@
 
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.services.calls.relay_reports import RelayReport
 from penncloud.services.calls.relays import MAX_MACHINES, relay_urls
-from penncloud.services.cluster.relay_calls import RelayReport
 
 MACHINES = [RelayReport(f"10.0.0.{number}", 3478) for number in range(1, 6)]
 

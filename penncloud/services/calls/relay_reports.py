@@ -10,9 +10,9 @@ import msgspec
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import Listed, tr
 from penncloud.rpc.errors import RpcError
+from penncloud.services.base.agents import call_agent, live_agents
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.findings import Finding
-from penncloud.services.cluster.agent_calls import call_agent, live_agents
 from penncloud.store.client.directory import ClusterView, NodeInfo
 from penncloud.store.coordinator.machines import machine_of
 
