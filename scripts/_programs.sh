@@ -52,6 +52,8 @@ need_for_second_tier() {
         need mod_auth_openidc "apache2-bin libapache2-mod-auth-openidc" "skipping the login to Apache"
     need keepalived keepalived "skipping tests of the floating address"
     need iptables iptables "skipping a test with a firewall"
+    need nft nftables "skipping the tests of calls across routers"
+    need firefox-esr firefox-esr "skipping the tests of calls across routers"
     need patroni patroni "skipping a test of PostgreSQL's failover"
     need etcd etcd-server "skipping a test of PostgreSQL's failover"
     need mmdebstrap mmdebstrap "skipping the tests of the container"
