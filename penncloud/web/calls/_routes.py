@@ -71,6 +71,7 @@ class CallRoutes(Pages):
         route(_URL)(self.page)
         post(f"{_URL}/sync")(self.sync)
         post(f"{_URL}/signal", max_body_bytes=2 * MAX_SIGNAL_CHARS)(self.signal)
+        post(f"{_URL}/relays")(self.relays)
         post(f"{_URL}/decide")(self.decide)
         post(f"{_URL}/leave")(self.leave)
 
@@ -107,6 +108,15 @@ class CallRoutes(Pages):
         sent = request.json(_Signal)
         await self._calls.signal(await self._open(request, name), sent.secret, sent.to, sent.text)
         return json_response(request, {})
+
+    async def relays(self, request: WebRequest, name: str) -> bytes:
+        """Return the relays for "Test my connection", with credentials that reach no call."""
+        user = (await self._open(request, name)).user
+        if not user:
+            return json_response(request, {"relays": None})
+        host = request.getRequestHostname().decode()
+        relays = await self._feature.relays.for_peer(Room(f"test-{user}", user), "", host)
+        return json_response(request, {"relays": relays})
 
     async def decide(self, request: WebRequest, name: str) -> bytes:
         sent, room = request.json(_Decision), await self._open(request, name)

@@ -59,6 +59,13 @@ export class Devices {
     this.#changed();
   }
 
+  /** Throw the browser's error if a device cannot be used. One that is off stays off. @param {"audio" | "video"} kind */
+  async check(kind) {
+    if (this.tracks[kind]?.readyState !== "live") {
+      (await this.#open(kind)).getTracks().forEach((track) => track.stop());
+    }
+  }
+
   /** @param {Kind} kind */
   stop(kind) {
     this.#changes[kind] += 1;

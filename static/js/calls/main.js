@@ -2,6 +2,7 @@
 
 import { postJson } from "../core/http.js";
 import { tr, trn } from "../core/i18n.js";
+import { testConnection } from "./connection-test.js";
 import { describeFailure, Devices } from "./devices.js";
 import { KINDS } from "./link.js";
 import { Mesh } from "./mesh.js";
@@ -15,11 +16,12 @@ const find = (selector) => root.querySelector(selector);
 const form = find("[data-setup]");
 const MAX_WITH_VIDEO = Number(root.dataset.maxWithVideo);
 
-/** @param {string} text @param {boolean} offersMeeting */
-function showProblem(text, offersMeeting = false) {
+/** @param {string} text @param {"" | "meeting" | "test"} offer the button beside it */
+function showProblem(text, offer = "") {
   find("[data-problem]").hidden = !text;
   find("[data-problem] span").textContent = text;
-  find("[data-do=meeting]")?.toggleAttribute("hidden", !offersMeeting);
+  find("[data-do=meeting]")?.toggleAttribute("hidden", offer !== "meeting");
+  find("[data-problem] [data-do=test]").hidden = offer !== "test";
 }
 
 function runCall() {
@@ -83,10 +85,10 @@ function runCall() {
     const hasFailed = mesh.members.some(({ link }) => link.hasFailed);
     if (hasFailed !== hasLinkProblem) {
       hasLinkProblem = hasFailed;
-      const reason = mesh.hasRelay
+      const reason = mesh.relays.length
         ? tr("The call cannot connect. A firewall may block it.")
         : tr("The call cannot connect. This server has no relay, so calls work only within one network.");
-      showProblem(hasFailed ? reason : "");
+      showProblem(hasFailed ? reason : "", "test");
     }
   }
 
@@ -95,7 +97,7 @@ function runCall() {
     const isLarge = mesh.members.length >= MAX_WITH_VIDEO;
     if (isLarge && devices.tracks.video) {
       devices.stop("video");
-      showProblem(tr("Cameras are off in calls of more than {count} people.", { count: MAX_WITH_VIDEO }), true);
+      showProblem(tr("Cameras are off in calls of more than {count} people.", { count: MAX_WITH_VIDEO }), "meeting");
     }
     return isLarge;
   }
@@ -141,7 +143,7 @@ function runCall() {
     } catch (error) {
       const { message, status } = /** @type {any} */ (error);
       end();
-      showProblem(message, status === 409);
+      showProblem(message, status === 409 ? "meeting" : "");
     }
   }
 
@@ -150,6 +152,10 @@ function runCall() {
     ...Object.fromEntries(KINDS.map((kind) => [kind, () => use(kind, devices.toggle(kind))])),
     tone: () => devices.playTone(),
     play: () => tiles.play(),
+    test: () => testConnection(find("[data-test]"), devices, async () => (root.dataset.stage === "call" ? mesh.relays : server.relays())),
+    "close-test"() {
+      find("[data-test]").hidden = true;
+    },
     devices() {
       form.classList.toggle("is-open");
       setup.update();

@@ -29,8 +29,8 @@ export class Mesh {
     return [...this.#members.values()];
   }
 
-  get hasRelay() {
-    return this.#relays.length > 0;
+  get relays() {
+    return this.#relays;
   }
 
   noteOutage() {

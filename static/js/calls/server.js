@@ -69,6 +69,11 @@ export class CallServer {
     delete this.#known[id];
   }
 
+  /** Return the relays for a test of the connection, or null for a visitor. @returns {Promise<RTCIceServer[] | null>} */
+  async relays() {
+    return (await this.#post("relays", {}, AbortSignal.timeout(SYNC_TIMEOUT_MS))).relays;
+  }
+
   /** @param {string} to @param {string} text */
   signal(to, text) {
     return this.#post("signal", { to, text });

@@ -6,6 +6,7 @@ _URL = "/call/<name>"
 
 ROWS = [
     NoEdit("creates", "/call/rooms"),
+    NoEdit("only reads", f"{_URL}/relays"),
     NoEdit(
         "changes only the state of a call", f"{_URL}/sync {_URL}/signal {_URL}/decide {_URL}/leave"
     ),

@@ -16,6 +16,7 @@ def build(world):
 # Signals and decisions come from a window that has joined.
 CHANNELS = [
     does(f"GET {_URL}", EDIT),
+    does(f"POST {_URL}/relays {{}}", EDIT),
     changes(_JOIN, EDIT),
     does(f'POST {_URL}/signal {{{_SECRET}, "to": "{_NOBODY}", "text": ""}}', HOLD, given=_JOIN),
     does(

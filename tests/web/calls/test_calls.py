@@ -100,6 +100,10 @@ class LobbyTests(CallCase):
         self.assertEqual((await self.vera.post("signal", to=self.ann.id, text="offer"))[0], 410)
         self.assertEqual((await self.vera.post("decide", peer=self.vera.id, admits=True))[0], 403)
 
+    async def test_only_users_get_relays_to_test_their_connection(self):
+        self.assertEqual(await self.ann.post("relays"), (200, {"relays": []}))
+        self.assertEqual(await self.vera.post("relays"), (200, {"relays": None}))
+
     async def test_users_admit_and_remove_visitors_but_no_users(self):
         bob, walter = await self.joined("bob"), await self.visitor("Walter")
         await self.ann.post("decide", peer=self.vera.id, admits=True)
