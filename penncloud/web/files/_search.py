@@ -60,7 +60,7 @@ class SearchPages(FilePages):
             path="/files",
             query=text,
             entries=entries,
-            menus=filter_menus(query, found, today.year),
+            menus=filter_menus(query, found, today.year, self._cloud.parts),
             has_more=found.has_more,
             note=found.note,
             has_contents=self._context.cloud.cluster.search_file_contents,

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from urllib.parse import urlencode
 
 from penncloud.platform.i18n import tr, trc
+from penncloud.services.base.parts import Parts
 from penncloud.services.base.text_index.dates import DATE_FILTERS
 from penncloud.services.base.text_index.query import SearchQuery, quoted, without_filters
 from penncloud.services.files.search.filters import TYPES
@@ -36,8 +37,10 @@ class Menu(NamedTuple):
     choices: list[Choice]
 
 
-def filter_menus(query: SearchQuery, found: Hits, year: int) -> list[Menu]:
+def filter_menus(query: SearchQuery, found: Hits, year: int, parts: Parts) -> list[Menu]:
     types = {f"is:{name}": label for name, label in TYPES.items()}
+    if not parts.is_on("spreadsheets"):
+        del types["is:spreadsheet"]
     years = {f"on:{each}": str(each) for each in range(year, year - _YEARS, -1)}
     return [
         _menu(query, trc("of a file", "Type"), tr("Any type"), ["is"], types),
