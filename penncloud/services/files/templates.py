@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import AsyncGenerator, Sequence
 from typing import Final
 
@@ -16,6 +17,8 @@ from penncloud.services.previews.renderer import Renderer
 FOLDER_NAME: Final = "Templates"
 # Entries that are read from each folder.
 MAX_TEMPLATES: Final = 100
+# Desktop programs leave hidden files and lock files.
+_LITTER: Final = re.compile(r"\.|~\$|(thumbs\.db|desktop\.ini)$", re.IGNORECASE)
 _OFFICE_TEMPLATES: Final = {"dotx": "docx", "xltx": "xlsx"}
 _CONVERTED: Final = {
     **dict.fromkeys(("odt", "ott", "doc"), ("writer", "docx")),
@@ -46,8 +49,7 @@ async def _templates_in(home: Home, team: str, root: str) -> TemplateFolder:
     if folder is None or not folder.is_folder:
         return TemplateFolder(team, (), has_more=False)
     listing = await home.list(folder.id, limit=MAX_TEMPLATES)
-    # Desktop programs leave hidden files and lock files.
-    files = [x for x in listing.entries if not x.is_folder and not x.name.startswith((".", "~$"))]
+    files = [x for x in listing.entries if not x.is_folder and not _LITTER.match(x.name)]
     return TemplateFolder(team, [x for x in files if x.can_download], bool(listing.cursor))
 
 

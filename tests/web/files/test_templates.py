@@ -46,7 +46,9 @@ class TemplateTests(FilesCase):
         own = await self.client.folder("Templates")
         team = await self.client.folder("Templates", (await self.client.entries())["lab"]["id"])
         await self.client.folder("Old", own)
-        for name, folder in (("Minutes.md", own), (".DS_Store", own), ("Report.md", team)):
+        for name in (".DS_Store", "Thumbs.db", "Desktop.ini"):
+            await self.client.put(name, b"1", own)
+        for name, folder in (("Minutes.md", own), ("Report.md", team)):
             await self.client.put(name, name.encode(), folder)
         self.assertEqual(await self.offered(), [("Minutes.md", own), ("Report.md", team)])
         created = await self.create("Report.md", team, "May 2.0")
