@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shutil
 import socket
 import ssl
 import subprocess
@@ -15,9 +16,20 @@ from penncloud.deploy.relay.keeper import find_coturn
 from tests.deploy.relay.client import TurnClient
 from tests.harness.torture.network import NamespacesUnavailable
 from tests.processes.machines import PASSWORD, Machines
+from tests.processes.systemd_machine import SystemdMachine, missing_requirement
 from tests.processes.user import User, url_of
 from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S, wait_until
+
+ADDRESS = "10.77.0.50"
+MANUAL_CLUSTER = """
+cluster = {coordinators = ["127.0.0.1:8600"], replication_factor = 1}
+coordinator = {id = "coordinator-1", data_dir = "/var/lib/penncloud/coordinator", expect_storage = 1}
+storage = {id = "storage-1", data_dir = "/var/lib/penncloud/storage"}
+http = {id = "http-1"}
+lb = {id = "lb-1", host = "0.0.0.0", advertise = "127.0.0.1"}
+agent = {id = "agent-1"}
+"""
 
 
 @second_tier
@@ -115,3 +127,39 @@ class RelayTests(SynchronousTestCase):
         self.start()
         second = self.machines.join(self.machine)
         self.assert_connects(second, f"turn:{second.host}:3478?transport=tcp")
+
+    def test_the_floating_address_has_the_relay(self):
+        if shutil.which("keepalived") is None:
+            raise SkipTest("keepalived is not installed")
+        self.start()
+        self.machine.run("address", "set", f"{ADDRESS}/24")
+        self.admin.url = url_of(ADDRESS, self.machine.port)
+        self.assertIn("it listens on port 3478", self.machine.run("doctor", expect=None))
+        for transport in ("udp", "tcp"):
+            self.allocate(f"turn:{ADDRESS}:3478?transport={transport}")
+
+
+@second_tier
+class SystemdTests(SynchronousTestCase):
+    skip = missing_requirement() or (None if find_coturn() else "coturn is not installed")
+
+    def test_the_agent_of_a_manual_cluster_runs_the_relay_within_its_unit(self):
+        machine = SystemdMachine(private_network=True)
+        self.addCleanup(machine.destroy)
+        machine.run("ip", "link", "set", "lo", "up")
+        machine.write("/etc/penncloud/penncloud.toml", MANUAL_CLUSTER)
+        config = "--config=/etc/penncloud/penncloud.toml"
+        machine.run(
+            "penncloud", "install", config, "--bin=/opt/penncloud/bin", "--now", timeout_s=180
+        )
+
+        def doctor():
+            return machine.run("penncloud", "doctor", config, expect=None).stdout
+
+        wait_until(lambda: "it listens on port 3478" in doctor(), doctor, PATIENCE_S)
+        wait_until(
+            lambda: machine.run("ss", "-Hltn", "src 127.64.0.0/10").stdout, "no coturn", PATIENCE_S
+        )
+        self.assertIn("turnserver", machine.run("systemctl", "status", "penncloud-agent").stdout)
+        machine.run("systemctl", "stop", "penncloud-agent")
+        self.assertEqual(machine.run("ss", "-Hlun").stdout, "")

@@ -7,7 +7,6 @@ import shutil
 import subprocess
 from typing import Final
 
-from penncloud.cli.running.install import has_systemd
 from penncloud.deploy.relay.keeper import find_coturn
 from penncloud.services.calls.relay_reports import INSTALL_COMMAND
 
@@ -19,11 +18,11 @@ _STEPS: Final = (
 )
 
 
-def install_coturn() -> None:
+def install_coturn(*, has_systemd: bool) -> None:
     """Install coturn if it is missing, or say how to. The cloud works without it."""
     if find_coturn():
         return
-    if has_systemd() and shutil.which("apt-get"):
+    if has_systemd and shutil.which("apt-get"):
         print("Installing coturn, which relays calls.", flush=True)
         variables = os.environ | {"DEBIAN_FRONTEND": "noninteractive"}
         for step in _STEPS:

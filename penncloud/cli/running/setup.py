@@ -254,7 +254,7 @@ def _finish(
                 await cloud.set_up_if_new()
                 await _create_administrator(cloud.accounts, name, password)
             if await cloud.parts.is_on_now("calls"):
-                install_coturn()
+                install_coturn(has_systemd=has_systemd())
             # Nothing is looked up before the records exist, because name servers would remember that.
             is_complete = not provider or await _setup_dns.connect(
                 environment, directory, provider, arguments

@@ -118,9 +118,10 @@ class ServerTests(RelayCase):
             ada.permit(bob.address)  # waits for coturn
             ada.connection.send(channel_data(number, b"forbidden"))
         ada.connection.send(channel_data(0x4000, b"allowed"))
-        self.assertEqual(bob.receive(), b"allowed")
+        first = bob.receive()
         for service in services:
             self.assertRaises(BlockingIOError, service.recv, 100)
+        self.assertEqual(first, b"allowed")
 
     def test_nothing_passes_between_calls(self):
         ada, bob = self.allocated("ada"), self.allocated("bob")
