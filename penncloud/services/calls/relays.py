@@ -69,7 +69,7 @@ class Relays:
         return [IceServer(urls, ticket.username, ticket.password(secret))]
 
     async def findings(self) -> list[Finding]:
-        """Checking a relay starts or stops it. So it follows the switch also while nobody calls."""
+        """Report on the relays. This also starts or stops them, if calls were turned on or off."""
         return relay_findings(await self._run_relays())
 
     async def _secret(self) -> str:
