@@ -6,7 +6,14 @@ from playwright.sync_api import expect
 
 from tests.journeys.files_case import FilesCase, replace_file
 from tests.journeys.scriptless import in_session_of
-from tests.services.previews.pdf_forms import AGREES, NAME, form_file, has_ink, poppler_text
+from tests.services.previews.pdf_forms import (
+    AGREES,
+    NAME,
+    form_file,
+    has_ink,
+    has_ink_in_poppler,
+    poppler_text,
+)
 from tests.services.previews.sample_files import pdf_with_pages
 from tests.tiers import second_tier
 
@@ -14,8 +21,8 @@ BELOW_FIELDS = (0, 0, 600, 620)
 
 
 class PdfJourney(FilesCase):
-    def open_form(self, name):
-        visitor = self.open_folder(name, {"form.pdf": form_file()})
+    def open_form(self, name, **options):
+        visitor = self.open_folder(name, {"form.pdf": form_file(**options)})
         visitor.page.get_by_role("link", name="form.pdf", exact=True).click()
         visitor.page.get_by_role("link", name="Fill in and sign").click()
         return visitor
@@ -77,6 +84,29 @@ class PdfJourney(FilesCase):
         self.assertNotIn(b"/NeedAppearances true", saved)
         page.reload()
         expect(page.locator(".annotationLayer [name=name]")).to_have_value("Иван")
+
+    @second_tier
+    def test_poppler_shows_all_values_of_a_form_that_asks_programs_to_draw_them(self):
+        """LibreOffice writes such forms."""
+        if not shutil.which("pdftoppm"):
+            self.skipTest("needs Poppler")
+        visitor = self.open_form("philippa", flags="/NeedAppearances true", value="Earlier")
+        visitor.page.locator("input[name=agrees]").check()
+        saved = self.save(visitor)
+        self.assertIn(b"(Earlier) Tj", saved)
+        self.assertTrue(has_ink_in_poppler(saved, AGREES))
+        visitor.page.locator(".annotationLayer [name=name]").fill("Жук")
+        saved = self.save(visitor)
+        self.assertTrue(has_ink(saved, NAME) and has_ink_in_poppler(saved, NAME))
+
+    @second_tier
+    def test_a_click_beside_a_check_box_does_not_tick_it(self):
+        """Another one is often there."""
+        page = self.open_form("prudence").page
+        box = page.locator("input[name=agrees]")
+        area = box.bounding_box()
+        page.mouse.click(area["x"] + area["width"] / 2, area["y"] - 5)
+        expect(box).not_to_be_checked()
 
     @second_tier
     def test_a_save_after_a_replacement_is_refused_and_can_be_downloaded(self):

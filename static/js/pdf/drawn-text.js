@@ -5,6 +5,7 @@
 import { AnnotationEditorType } from "../../vendor/pdfjs/pdf.min.mjs";
 
 const PIXELS_PER_PT = 4;
+const FONTS = "Helvetica, Arial, sans-serif";
 const PADDING_PT = 2;
 const LINE_HEIGHT = 1.35;
 // For a field whose font size is automatic.
@@ -17,7 +18,9 @@ export async function saveWithDrawings(file) {
   const storage = file.annotationStorage;
   const fields = await annotationsOf(file);
   const { map, ...rest } = storage.serializable;
-  const drawn = [...(map ?? [])].map(/** @returns {[string, object]} */ ([id, change]) => [id, { ...change, drawing: drawingOf(change, fields.get(id)) }]);
+  // In a form with NeedAppearances, the earlier values need drawings, too.
+  const changes = new Map([...[...fields.keys()].map(/** @returns {[string, object]} */ (id) => [id, {}]), ...(map ?? [])]);
+  const drawn = [...changes].map(/** @returns {[string, object]} */ ([id, change]) => [id, { ...change, drawing: drawingOf(change, fields.get(id)) }]);
   // `saveDocument` reads this property at once.
   Object.defineProperty(storage, "serializable", { value: { ...rest, map: new Map(drawn) }, configurable: true });
   const saving = file.saveDocument();
@@ -33,24 +36,26 @@ async function annotationsOf(file) {
   return new Map(pages.flat().map((annotation) => [annotation.id, annotation]));
 }
 
-/** Return the PDF operators that draw a changed field or an added text, or undefined for anything else. @param {any} change @param {any} field */
+/** Return the PDF operators that draw a field's text or an added text, or undefined for anything else. @param {any} change @param {any} field */
 function drawingOf(change, field) {
   const isAdded = change.annotationType === AnnotationEditorType.FREETEXT;
-  if (typeof change.value !== "string" || !(isAdded || field)) {
+  const earlier = ["Tx", "Ch"].includes(field?.fieldType) ? String(field.fieldValue ?? "") : "";
+  const value = change.value ?? (earlier || undefined);
+  if (typeof value !== "string" || !(isAdded || field)) {
     return undefined;
   }
   const { rect, rotation } = isAdded ? change : field;
   const [left, bottom, right, top] = rect;
   const [width, height] = rotation % 180 ? [top - bottom, right - left] : [right - left, top - bottom];
   if (!isAdded) {
-    const text = field.options?.find((/** @type {any} */ each) => each.exportValue === change.value)?.displayValue ?? change.value;
+    const text = field.options?.find((/** @type {any} */ each) => each.exportValue === value)?.displayValue ?? value;
     const fontSize = field.defaultAppearanceData?.fontSize || Math.min(MAX_FONT_PT, height / LINE_HEIGHT);
     const image = imageOf(text, { width, height, fontSize, isMultiline: field.multiLine, alignment: field.textAlignment ?? 0 });
     return `/Tx BMC q ${frameOf(field, width, height)} 0 g ${width} 0 0 ${height} 0 0 cm ${image} Q EMC`;
   }
   // The appearance of an added text has the coordinates of its page.
   const turn = { 0: `1 0 0 1 ${left} ${bottom}`, 90: `0 1 -1 0 ${right} ${bottom}`, 180: `-1 0 0 -1 ${right} ${top}`, 270: `0 -1 1 0 ${left} ${top}` };
-  const image = imageOf(change.value, { width, height, fontSize: change.fontSize, isMultiline: false, alignment: 0 });
+  const image = imageOf(value, { width, height, fontSize: change.fontSize, isMultiline: false, alignment: 0 });
   return `q ${turn[/** @type {0} */ (rotation)]} cm ${colorOf(change.color)} rg ${width} 0 0 ${height} 0 0 cm ${image} Q`;
 }
 
@@ -70,13 +75,14 @@ function imageOf(text, { width, height, fontSize, isMultiline, alignment }) {
   const canvas = new OffscreenCanvas(8 * Math.ceil((width * PIXELS_PER_PT) / 8), Math.ceil(height * PIXELS_PER_PT));
   const context = /** @type {OffscreenCanvasRenderingContext2D} */ (canvas.getContext("2d"));
   context.scale(canvas.width / width, canvas.height / height);
-  context.font = `${fontSize}px Helvetica, Arial, sans-serif`;
+  context.font = `${fontSize}px ${FONTS}`;
   context.textBaseline = "middle";
   context.textAlign = /** @type {const} */ (["left", "center", "right"])[alignment];
   const room = width - 2 * PADDING_PT;
   const paragraphs = text.split(/\r\n?|\n/);
   const lines = isMultiline ? paragraphs.flatMap((each) => wrap(each, (line) => context.measureText(line).width <= room)) : paragraphs;
   const lineHeight = isMultiline ? Math.min(fontSize * LINE_HEIGHT, height / lines.length) : height / lines.length;
+  context.font = `${Math.min(fontSize, lineHeight)}px ${FONTS}`;
   for (const [index, line] of lines.entries()) {
     context.fillText(line, PADDING_PT + (room * alignment) / 2, (index + 0.5) * lineHeight, room);
   }

@@ -1,26 +1,29 @@
 """A PDF form, and what PDFium and Poppler show of one."""
 
 import subprocess
+from io import BytesIO
 
 import pypdfium2
+from PIL import Image
 
 # Left, bottom, right and top of the fields, in points. The page has 600 by 800.
 NAME, AGREES = (100, 700, 400, 730), (100, 640, 130, 670)
 
 
-def form_file():
-    """Return a PDF file with the text field "name" and the check box "agrees"."""
+def form_file(flags="", value=""):
+    """Return a PDF file with the text field "name", which has `value`, and the check box "agrees"."""
     label = "BT /Helv 14 Tf 40 708 Td (Name) Tj 0 -60 Td (Agrees) Tj ET"
     tick = "5 5 20 20 re f"
     widget = "/Type/Annot/Subtype/Widget/F 4/P 3 0 R"
     objects = [
-        "<</Type/Catalog/Pages 2 0 R/AcroForm<</Fields[6 0 R 7 0 R]/DR<</Font<</Helv 4 0 R>>>>>>>>",
+        "<</Type/Catalog/Pages 2 0 R"
+        f"/AcroForm<</Fields[6 0 R 7 0 R]{flags}/DR<</Font<</Helv 4 0 R>>>>>>>>",
         "<</Type/Pages/Kids[3 0 R]/Count 1>>",
         "<</Type/Page/Parent 2 0 R/MediaBox[0 0 600 800]/Contents 5 0 R/Annots[6 0 R 7 0 R]"
         "/Resources<</Font<</Helv 4 0 R>>>>>>",
         "<</Type/Font/Subtype/Type1/BaseFont/Helvetica/Encoding/WinAnsiEncoding>>",
         f"<</Length {len(label)}>> stream\n{label}\nendstream",
-        f"<<{widget}/FT/Tx/T(name)/TU(Name)/DA(/Helv 14 Tf 0 g)/Rect[{_numbers(NAME)}]>>",
+        f"<<{widget}/FT/Tx/T(name)/V({value})/TU(Name)/DA(/Helv 14 Tf 0 g)/Rect[{_numbers(NAME)}]>>",
         f"<<{widget}/FT/Btn/T(agrees)/TU(Agrees)/V/Off/AS/Off/Rect[{_numbers(AGREES)}]"
         "/AP<</N<</Yes 8 0 R>>>>>>",
         f"<</Subtype/Form/BBox[0 0 30 30]/Length {len(tick)}>> stream\n{tick}\nendstream",
@@ -44,9 +47,17 @@ def has_ink(content, area):
     """Return whether PDFium draws something dark in an area of the first page."""
     with pypdfium2.PdfDocument(content) as document:
         document.init_forms()
-        image = document[0].render().to_pil().convert("L")
+        return _has_ink(document[0].render().to_pil(), area)
+
+
+def has_ink_in_poppler(content, area):
+    done = subprocess.run(["pdftoppm", "-r", "72"], input=content, capture_output=True, check=True)
+    return _has_ink(Image.open(BytesIO(done.stdout)), area)
+
+
+def _has_ink(image, area):
     left, bottom, right, top = area
-    darkest, _ = image.crop((left, 800 - top, right, 800 - bottom)).getextrema()
+    darkest, _ = image.convert("L").crop((left, 800 - top, right, 800 - bottom)).getextrema()
     return darkest < 128
 
 
