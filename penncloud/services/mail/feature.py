@@ -105,7 +105,6 @@ class MailFeature(Feature):
         ("scheduled/ID", "the times of scheduled mail"),
         ("image-senders", "the senders whose images are shown"),
         ("note/THREAD/ID", "the internal notes on conversations"),
-        ("withheld/ID", "the private mail that was withheld from delegates"),
         ("model", "what the spam filter has learned"),
     )
     access_rules = (*ACCESS_RULES, *QUEUE_RULES, ACCESS_RULE)

@@ -171,7 +171,8 @@ async def add_internal_note(
     """Add an internal note to a message's conversation."""
     mailbox = (await open_mailbox(call, owner)).require(Edit)
     thread = (await mailbox.get(folder, uid)).entry.thread
-    id_ = hashlib.sha256(call.uid(idempotency_key).encode()).hexdigest()[:16]
+    key = call.uid(idempotency_key) or call.context.environment.entropy(16).hex()
+    id_ = hashlib.sha256(key.encode()).hexdigest()[:16]
     return _note_info(await notes.add_note(mailbox, thread, call.user, body.text, id_))
 
 

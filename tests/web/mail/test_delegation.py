@@ -360,6 +360,18 @@ class PrivateMailTests(DelegationCase):
         self.wait(self.cloud.mail.restore(saved, Restoration("ann", "", lambda *_: None)))
         self.assert_withheld(1)
 
+    def test_it_is_restored_once_from_a_backup_in_which_it_is_withheld(self):
+        self.send_link()
+        raw = self.ann.get("/mail/inbox/2/raw")
+        self.grant()
+        saved = Servers(self.servers.snapshot()).cloud.mail
+        self.revoke()
+        self.wait(self.cloud.mail.mailbox("ann").editor.delete("inbox", [3]))
+        for _ in range(2):
+            self.wait(self.cloud.mail.restore(saved, Restoration("ann", "", lambda *_: None)))
+        self.assertEqual(self.subjects(self.ann), ["Private", "Budget"])
+        self.assertEqual(self.ann.get("/mail/inbox/4/raw"), raw)
+
     def test_it_is_withheld_from_the_delegates_of_a_new_owner(self):
         self.send_link()
         self.grant()

@@ -32,6 +32,12 @@ class TeamworkTests(DelegationCase):
         ]
         self.assertEqual([("When?" in x, "Pays" in x) for x in mail], [(True, False)] * 3)
 
+    def test_each_request_of_a_script_adds_a_note(self):
+        for text in ("a", "b"):
+            self.bob.do(f"POST {MESSAGE}/notes", {"text": text})
+        notes = self.ann.do(f"GET {MESSAGE}/teamwork").json["notes"]
+        self.assertEqual(sorted(each["text"] for each in notes), ["a", "b"])
+
     def test_the_author_and_the_owner_delete_a_note(self):
         ids = [
             x.do(f"POST {MESSAGE}/notes", {"text": "a"}).json["id"] for x in (self.ann, self.bob)

@@ -24,6 +24,7 @@ from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.mailbox.cells import Entry
 from penncloud.services.mail.mailbox.folders import (
     DRAFTS,
+    INBOX,
     SEPARATOR,
     TRASH,
     BadFolder,
@@ -34,7 +35,7 @@ from penncloud.services.mail.mailbox.keywords import label_keywords
 from penncloud.services.mail.mailbox.labels import labels_among
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.mailbox.references import mailbox_reference
-from penncloud.services.mail.mailbox.withheld import WITHHELD
+from penncloud.services.mail.mailbox.withheld import WITHHELD, read_withheld
 from penncloud.services.mail.message.summary import HEAD_BYTES, summarize
 from penncloud.services.mail.settings.mail_settings import change_settings, read_settings
 from penncloud.services.mail.settings.signatures import (
@@ -76,12 +77,36 @@ class MailRestore:
                 else:
                     await self._restore_folder(folder, missing[folder.id], target)
                     targets[folder.id] = target
+        await self._restore_withheld(included, targets)
         if wanted.checks_contents:
             await self._replace_damaged(included, present)
         if wanted.is_new_owner and not wanted.folder:
             await self._restore_signatures(saved, mailbox)
             await self._restore_filters(saved, mailbox, targets)
             await self._restore_sorting(saved, mailbox)
+
+    async def _restore_withheld(self, folders: Sequence[Folder], targets: dict[str, str]) -> None:
+        """Restore the missing messages of some saved folders that the backup withholds from delegates."""
+        wanted = self._restoration
+        saved, mailbox = self._saved.mailbox(wanted.owner), self._delivery.mailbox(wanted.owner)
+        if not await saved.row.has_any(WITHHELD):
+            return
+        present = Counter([_key(x.value.entry) async for x in mailbox.row.scan(WITHHELD)])
+        for status in await mailbox.folders():
+            present.update([_key(x.entry) async for x in mailbox.all(status.folder.id)])
+        by_id = {each.id: each for each in folders}
+        async for each in saved.row.scan(WITHHELD):
+            entry, folder = each.value.entry, by_id.get(each.value.folder)
+            if folder is None and wanted.folder:
+                continue
+            if present[_key(entry)]:
+                present[_key(entry)] -= 1
+                wanted.present += 1
+                continue
+            content = b"".join([piece async for piece in read_withheld(saved.row, each.key)])
+            target = targets.get(each.value.folder) or INBOX
+            await self._add(entry, content, frozenset(each.value.flags), target)
+            wanted.add(f"{folder.name if folder else 'INBOX'}: {entry.subject}")
 
     async def _replace_damaged(self, folders: Sequence[Folder], present: Sequence[Folder]) -> None:
         """Replace the unreadable messages that some saved folders have. They keep their place and flags."""
@@ -154,7 +179,8 @@ class MailRestore:
         """Add a message of the backup and report it. Return whether that has worked."""
         item = f"{folder.name}: {entry.subject}"
         try:
-            await self._add(entry, flags, target)
+            content = await self._saved.bodies.read_all(entry.id, entry.size)
+            await self._add(entry, content, flags, target)
         except PennCloudError as error:
             if not isinstance(error, NoSuchMessage) and not is_lost(error):
                 raise
@@ -163,10 +189,9 @@ class MailRestore:
         self._restoration.add(item)
         return True
 
-    async def _add(self, entry: Entry, flags: frozenset[str], target: str) -> None:
+    async def _add(self, entry: Entry, content: bytes, flags: frozenset[str], target: str) -> None:
         owner = self._restoration.owner
         await self._delivery.quotas.check(owner, entry.size)
-        content = await self._saved.bodies.read_all(entry.id, entry.size)
         writer = await self._delivery.bodies.open()
         await writer.write(content)
         await writer.finish([mailbox_reference(entry.reference, owner)])
