@@ -301,11 +301,13 @@ class SuggestionTests(MailCase):
         self.assertEqual(await self.suggestions("shop"), ["other@x.org"])
 
     async def test_suggestions_read_each_source_once(self) -> None:
-        """Suggestions need two reads, in addition to that of the session."""
+        """The memberships tell whether there are address books of groups."""
         migrations = self.frontend.context.cloud.migrations
         await migrations.advance(DataVersion(*[migrations.latest] * 3))
         await self.suggestions("b")
         reads = self.frontend.table.record(READS)
         await self.suggestions("b")
         rows = [read.row for read in reads if not read.row.startswith(b"user/")]
-        self.assertEqual(sorted(rows), [b"contacts/alice", b"mail/alice", b"people"])
+        self.assertEqual(
+            sorted(rows), [b"contacts/alice", b"mail/alice", b"memberships", b"people"]
+        )
