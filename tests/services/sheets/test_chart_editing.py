@@ -8,7 +8,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.services.sheets.chart_model import Anchor
 from penncloud.services.sheets.model import AddChart, CopySheet, EditChart, Insert, RemoveChart
 from tests.services.sheets.sample_charts import KINDS, MEASURED, changing_to, chart_of, charts_in
-from tests.services.sheets.workbooks import LEDGER, apply, pack, typed, unpack
+from tests.services.sheets.workbooks import LEDGER, apply, pack, read, typed, unpack
 
 
 def _chart_part(parts):
@@ -54,6 +54,25 @@ class ChartEditingTests(SynchronousTestCase):
         saved = unpack(apply(pack(parts), EditChart(1, 7, title='"New"', series=series)))[part]
         for text in (bars, 'sz="2200"', ">New<", "$B$2:$B$3"):
             self.assertIn(text, saved)
+
+    def test_deleting_rows_warns_only_of_the_ranges_that_undo_cannot_set(self):
+        def at_risk(parts):
+            listed = read(pack(parts)).sheets[0].parts
+            return {x.range for x in listed if x.kind == "chart" and "delete" in x.damaged_by}
+
+        parts = unpack(apply(MEASURED, AddChart(1, 7, chart_of("column"))))
+        self.assertEqual(at_risk(parts), set())
+        part = _chart_part(parts)
+        bars = "<errBars><plus><numRef><f>Sheet1!$C$2:$C$4</f></numRef></plus></errBars>"
+        parts[part] = parts[part].replace("<cat>", f"{bars}<cat>")
+        self.assertEqual(at_risk(parts), {(1, 2, 3, 2)})
+        parts[part] = parts[part].replace("barChart", "radarChart")
+        self.assertIn((1, 1, 3, 1), at_risk(parts))
+
+    def test_removing_the_sheet_with_a_charts_values_is_warned_of(self):
+        content = apply(MEASURED, CopySheet(2, "Copy", 1, 1), AddChart(2, 7, chart_of("line")))
+        listed = read(content).sheets[0].parts
+        self.assertIn(("chart", ["remove_sheet"]), [(x.kind, x.damaged_by) for x in listed])
 
     def test_moving_a_chart_changes_only_the_drawing(self):
         before = apply(LEDGER)

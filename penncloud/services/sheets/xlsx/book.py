@@ -32,7 +32,7 @@ from penncloud.services.sheets.xlsx import (
     layout,
     markup,
 )
-from penncloud.services.sheets.xlsx.charts import count_charts, read_theme
+from penncloud.services.sheets.xlsx.charts import count_charts, editable_references, read_theme
 from penncloud.services.sheets.xlsx.contents import contents_of, values_of
 from penncloud.services.sheets.xlsx.leftovers import remove_leftovers
 from penncloud.services.sheets.xlsx.leftovers.links import remove_from_replaced_cells
@@ -652,6 +652,7 @@ class Book:
 
     def _parts(self) -> dict[int, list[model.Part]]:
         shown = {x for each in self.sheets for x in Rules(each, self._styles).shown_elements()}
+        shown |= {x for each in self.sheets for x in editable_references(each)}
         return list_parts(self._package, self.sheets, self.names(), shown)
 
     def outline(self) -> list[model.SheetOutline]:

@@ -122,6 +122,21 @@ def read_chart(package: Package, frame: Frame, theme: dict[str, str]) -> Chart:
     return chart
 
 
+def editable_references(sheet: Worksheet) -> Iterator[Element]:
+    """Yield the formulas of a sheet's charts that `EditChart` sets, so that undo restores them."""
+    for frame in frames_of(sheet):
+        root = sheet.package.tree(frame.link.part)
+        plot = root.find("chart/plotArea")
+        if plot is None or read_chart(sheet.package, frame, {}).unsupported:
+            continue
+        yield from root.iterfind("chart/title/tx//f")
+        for axis in axis_pairs(plot)[0]:
+            yield from () if axis is None else axis.iterfind("title/tx//f")
+        for series, _ in series_elements(plot):
+            for tag in ("tx", "cat", "val", "xVal", "yVal"):
+                yield from series.iterfind(f"{tag}/*/f")
+
+
 def _pixels(emu: str | None) -> int:
     return max(round(number(emu) / EMU_PER_PIXEL), 0)
 

@@ -90,7 +90,7 @@ def list_parts(
 
     This parses all that an operation can change, so that a file that opens can also be saved.
 
-    The rules that are `shown` are left out.
+    The rules and the ranges of charts that are `shown` are left out.
     """
     by_sheet = defaultdict(
         list, {each.name.lower(): list(_parts_of(each, shown)) for each in sheets}
@@ -106,7 +106,8 @@ def list_parts(
         ):
             for each in package.tree(part).iter("f"):
                 for name, area in ranges_in(each.text or ""):
-                    by_sheet[name.lower()].append(Part("chart", _DELETION, area, whole=True))
+                    at_risk = Part("chart", _DELETION, area, whole=True)
+                    by_sheet[name.lower()].append(_UNPLACED["chart"] if each in shown else at_risk)
         elif kind in ("origin", "revisionHeaders"):
             everywhere.append(
                 Part("signature" if kind == "origin" else "tracked_changes", _ANYTHING)
