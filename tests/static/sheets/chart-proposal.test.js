@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { blockAround, propose, withProposal } from "../../../static/js/sheets/charts/proposal.js";
+import { blockAround, propose, textNumberIn, withProposal } from "../../../static/js/sheets/charts/proposal.js";
 import { equationOf, fitTrend } from "../../../static/js/sheets/charts/trend.js";
 import { rangesIn } from "../../../static/js/sheets/references.js";
 import { seeded } from "./random-edits.js";
@@ -45,6 +45,11 @@ for (const [name, rows, expected] of [
   ["notes beside measurements", [["x", "y", "Note"], [1, 7, "odd"], [3, 9]], "scatter A2:A3 | B1=B2:B3"],
   ["a title and totals", [["Budget"], ["Item", "Q1", "Q2", "Total"], ["a", 1, 2, 3], ["b", 1, 2, 3], ["c", 1, 2, 3], ["Total", 3, 6, 9]], "column A3:A5 | B2=B3:B5 C2=C3:C5"],
   ["shares", [["Yes", share(60)], ["No", share(30)], ["Open", share(10)]], "pie A1:A3 | B1:B3"],
+  ["statistics below measurements", [["t", "U"], [0, 1], [1, 3], [2, 4], [3, 6], [], ["Mean", 3.5], ["SD", 2], ["Max:", 6]], "scatter A2:A5 | B1=B2:B5"],
+  ["names that are also statistics", [["Name", "Score"], ["Ada", 7], ["Max", 9]], "column A2:A3 | B1=B2:B3"],
+  ["labels with units", [["Dose", "Growth"], ["10 mg", 3], ["20 mg", 4]], "column A2:A3 | B1=B2:B3"],
+  ["measurements with another region's decimals", [["t", "U"], [0, "1,5"], [1, "2,25"], [2, 6]], null],
+  ["measurements with units", [["t", "U", "I"], [0, "1.5 mV", 3], [1, "−2 mV", 4], [2, "6 mV", 5]], null],
   ["only text", [["a", "b"], ["c", "d"]], null],
   ["nothing", [], null],
 ]) {
@@ -69,6 +74,18 @@ test("any cells give no chart, or series of equal length within them", () => {
     assert.ok(ranges.every(([, , bottom, right]) => bottom < height && right < width));
     assert.ok(new Set(ranges.map(([top, left, bottom, right]) => bottom - top + right - left)).size <= 1);
   }
+});
+
+test("a number that is text is found, so that the message can name it", () => {
+  assert.deepEqual(textNumberIn(selection([["Dose", "Length"], ["10 mg", "n/a"], ["20 mg", "1,5 µm"]])), [2, 1]);
+  assert.equal(textNumberIn(selection([["a", "b"], ["Room 2", "3 of them are late"]])), undefined);
+});
+
+test("a proposal reads each cell once", () => {
+  const { cellAt, ...cells } = selection([["t", "U"], [0, 1], [1, 3]], [[0, 0, 2, 1]]);
+  let count = 0;
+  propose({ ...cells, cellAt: (row, column) => ++count && cellAt(row, column) });
+  assert.equal(count, 6);
 });
 
 test("a cell stands for the block around it", () => {

@@ -165,8 +165,10 @@ function lookOf(chart, series, index) {
     // Later areas cover earlier ones, and all are behind bars and lines.
     return { ...line, fill: below < 0 ? "origin" : below, pointRadius: 0, borderWidth: 1, order: 2 + chart.series.length - index };
   }
+  // An outline takes longer to draw than the marker itself.
+  const markers = { pointRadius: series.has_markers ? 4 : 0, pointBorderWidth: 0 };
   const spanGaps = chart.blanks === "span" || series.values.every(({ value, text }) => value !== null || text);
-  return { ...line, showLine: Boolean(series.has_line), pointRadius: series.has_markers ? 3 : 0, borderWidth: 2, tension: series.is_smooth ? 0.3 : 0, spanGaps };
+  return { ...line, ...markers, showLine: Boolean(series.has_line), borderWidth: 2, tension: series.is_smooth ? 0.3 : 0, spanGaps };
 }
 
 /**
@@ -256,6 +258,9 @@ function cartesianConfiguration(chart, format) {
       grid: { display: isScatter },
     },
   };
+  if (isTimed) {
+    scales.categories.ticks.includeBounds = false; // The last date would overlap the one before it.
+  }
   for (const [id, axis = {}, position] of /** @type {const} */ ([["first", chart.value_axis, isTurned ? "bottom" : "left"], ["second", chart.second_axis, isTurned ? "top" : "right"]])) {
     const isOwn = (/** @type {unknown} */ _, /** @type {number} */ index) => Boolean(series[index].is_secondary) === (id === "second");
     if (series.some(isOwn)) {

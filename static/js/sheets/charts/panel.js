@@ -1,11 +1,12 @@
 // The panel that edits a chart. Each change is an operation at once, so the chart itself is the preview, and undo takes it back.
 
 import { tr } from "../../core/i18n.js";
+import { cellName } from "../references.js";
 import { sheetOf } from "../workbook.js";
 import { MAX_CHART_CELLS } from "../worker/sources.js";
 import { isRound, quoted } from "./model.js";
 import { editBetween } from "./operations.js";
-import { propose, withProposal } from "./proposal.js";
+import { propose, textNumberIn, withProposal } from "./proposal.js";
 import { cellsOfChart, parseCells, readCells, textOfCells } from "./selection.js";
 
 /** @typedef {import("./charts.js").Shape} Shape */
@@ -29,7 +30,18 @@ export function proposalFor(view, cells, wanted = {}) {
   if (!selection) {
     return cells ? tr("A chart can show up to {limit} cells.", { limit: MAX_CHART_CELLS }) : tr("Enter a range of cells, such as A1:C9.");
   }
-  return propose(selection, wanted) ?? tr("A chart needs cells with numbers.");
+  return propose(selection, wanted) ?? whyNoChart(view, selection);
+}
+
+/** @param {import("../grid/view.js").View} view @param {import("./proposal.js").Selection} selection */
+function whyNoChart(view, selection) {
+  const [row, column] = textNumberIn(selection) ?? [];
+  if (row === undefined) {
+    return tr("A chart needs cells with numbers.");
+  }
+  return tr("“{text}” in {cell} is text. A chart needs numbers such as {example}, without units. Use “Find and replace” to correct them.", {
+    text: selection.cellAt(row, column).text, cell: cellName(row, column), example: view.notation.numberText(1.5),
+  });
 }
 
 export class Panel {

@@ -24,6 +24,9 @@ const MAX_MARKED_POINTS = 40;
 const MAX_COLORED_SLICES = 30;
 const MAX_NAMES_IN_TITLE = 3;
 const [FIRST_YEAR, LAST_YEAR] = [1900, 2100];
+const STATISTIC = /^\s*(mean|average|avg|median|min(imum)?|max(imum)?|n|sd|sem?|std\.? ?(dev)?|mittel(wert)?|durchschnitt|moyenne|media|promedio|平均值?)[\s.:]*$/i;
+// Such as "1,5" in a region with decimal points, or "20 mV".
+const TEXT_NUMBER = /^\s*[-−+]?\d[\d.,]*\s?[\p{L}°%/²³]{0,6}\s*$/u;
 
 /** @param {number} first @param {number} last */
 const span = (first, last) => Array.from({ length: Math.max(0, last - first + 1) }, (_, index) => first + index);
@@ -33,6 +36,8 @@ const isText = ({ value, text }) => value === null && text.trim() !== "";
 const isFilled = (cell) => cell.value !== null || isText(cell);
 /** @param {Cell} cell */
 const isAmount = ({ value, isDate }) => value !== null && !isDate;
+/** @param {Cell} cell */
+const isTextNumber = ({ value, text }) => value === null && TEXT_NUMBER.test(text);
 /** @param {Cell[]} cells */
 const numbersIn = (cells) => cells.flatMap(({ value }) => value ?? []);
 /** @param {Cell[]} cells */
@@ -71,10 +76,12 @@ export function blockAround(row, column, hasContent) {
   return [top, left, bottom, right];
 }
 
-/** Return the rows and columns that have content, and the row of a title above them. @param {Selection} selection */
-function tableOf({ ranges, cellAt }) {
+/** Return the rows and columns that have content, their cells, and the place of a title above them. @param {Selection} selection */
+function tableOf({ ranges, cellAt: read }) {
   const selected = (/** @type {number} */ side) => [...new Set(ranges.flatMap((range) => span(range[side], range[side + 2])))].sort((one, other) => one - other);
   const [allRows, allColumns] = [selected(0), selected(1)];
+  const cells = new Map(allRows.map((row) => [row, new Map(allColumns.map((column) => [column, read(row, column)]))]));
+  const cellAt = (/** @type {number} */ row, /** @type {number} */ column) => /** @type {Cell} */ (cells.get(row)?.get(column));
   const rows = allRows.filter((row) => allColumns.some((column) => isFilled(cellAt(row, column))));
   const filledIn = (/** @type {number} */ row) => allColumns.filter((column) => isFilled(cellAt(row, column)));
   const first = rows.length > 2 ? filledIn(rows[0]) : [];
@@ -82,7 +89,27 @@ function tableOf({ ranges, cellAt }) {
     && filledIn(rows[1]).every((column) => isText(cellAt(rows[1], column)));
   const kept = rows.slice(Number(hasTitle));
   const columns = allColumns.filter((column) => kept.some((row) => isFilled(cellAt(row, column))));
-  return { rows: kept, columns, titleCell: hasTitle ? [rows[0], first[0]] : null };
+  const grid = kept.map((row) => columns.map((column) => cellAt(row, column)));
+  return { rows: kept, columns, grid, titleCell: hasTitle ? [rows[0], first[0]] : null };
+}
+
+/** Return the row and column of a number that is stored as text. The first column comes last, because it can have labels. @param {Selection} selection */
+export function textNumberIn(selection) {
+  const { rows, columns, grid } = tableOf(selection);
+  const at = columns.findLastIndex((_, each) => grid.some((cells) => isTextNumber(cells[each])));
+  return at < 0 ? undefined : [rows[grid.findIndex((cells) => isTextNumber(cells[at]))], columns[at]];
+}
+
+/** Return where the points end: before a total, and before statistics that follow x values or dates. @param {Line[]} lines @param {number} start */
+function endOfPoints(lines, start) {
+  const [{ cells: first }] = lines;
+  const isAxis = first.slice(start).some(({ value }) => value !== null);
+  const isSummary = (/** @type {number} */ at) => lines.some(({ cells }) => TOTAL_LABEL.test(cells[at].text)) || (isAxis && STATISTIC.test(first[at].text));
+  let end = first.length;
+  while (end > start + 1 && isSummary(end - 1)) {
+    end -= 1;
+  }
+  return end;
 }
 
 /** Return how many places at the start of the lines are headings. A second one can have the units. @param {Line[]} lines */
@@ -144,25 +171,25 @@ function kindFor(labels, values) {
 }
 
 /**
- * Return a chart's data for some cells, or null if they have no numbers. `wanted` overrides the automatic choices.
+ * Return a chart's data for some cells, or null if they have no numbers to plot. `wanted` overrides the automatic choices.
  * @param {Selection} selection @param {{kind?: string, isAcross?: boolean}} wanted @returns {Proposal | null}
  */
 export function propose(selection, wanted = {}) {
-  const { rows, columns, titleCell } = tableOf(selection);
+  const { rows, columns, grid, titleCell } = tableOf(selection);
   if (!rows.length) {
     return null;
   }
-  const grid = rows.map((row) => columns.map((column) => selection.cellAt(row, column)));
   const isAcross = wanted.isAcross ?? runsAcross(grid);
   const places = isAcross ? columns : rows;
   const lines = (isAcross ? rows : columns).map((index, at) => ({ index, cells: isAcross ? grid[at] : grid.map((cells) => cells[at]) }));
   const start = countHeadings(lines);
-  const hasTotal = places.length > start + 1 && lines.some(({ cells }) => TOTAL_LABEL.test(cells[places.length - 1].text));
-  const end = places.length - Number(hasTotal);
+  const end = endOfPoints(lines, start);
   const headings = new Map(lines.map(({ index, cells }) => [index, cells.slice(0, start).map(({ text }) => text).join(" ").trim()]));
   const { labels, values: all } = divide(lines.map(({ index, cells }) => ({ index, cells: cells.slice(start, end) })), wanted.kind ?? "");
   const values = all.filter(({ index }) => all.length < 3 || !TOTAL_LABEL.test(headings.get(index) ?? "")).slice(0, MAX_SERIES);
-  if (!values.length) {
+  // Measurements that are text must not become the labels of a chart of their x values.
+  const hasTextValues = labels && labels.index > lines[0].index && !areMostly(labels.cells, isAmount) && areMostly(labels.cells, isTextNumber);
+  if (!values.length || hasTextValues) {
     return null;
   }
 
