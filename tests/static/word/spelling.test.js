@@ -33,6 +33,7 @@ test("each language accepts its ordinary words, and finds a mistake", async () =
     ["en-GB", "A colour, a color.", "color"],
     ["en-CA", "Organize a colour chekc.", "chekc"],
     ["de-DE", "Haustürschlüssel, Forschungs- und Lehrauftrag, E-Mail-Adresse usw. z. B. Straße, Strasse", "Strasse"],
+    ["de-DE", "Geht’s, gibt's, gept’s", "gept’s"],
     ["de-CH", "Grosse Strassen, grösser, Fussballplatz, er heisst, Feler", "Feler"],
     ["fr-FR", "Aujourd’hui, l’été a-t-il jusqu’à 30 °C ? Cœur, ortografe.", "ortografe"],
     ["es-MX", "¿Dónde están? Dímelo mañana, nin\u0303o, en la canción o cancion.", "cancion"],
@@ -74,6 +75,12 @@ test("suggestions are whole words", async () => {
   assert.equal(german[0], "Straße");
   assert.ok(!german.some((each) => each.startsWith("-")));
   assert.ok((await proofreader.suggest({ word: "doesnt", dictionaries: ["en"] })).includes("doesn’t"));
+});
+
+test("a word with swapped letters is the first suggestion", async () => {
+  for (const [word, name, meant] of [["Teh", "en", "The"], ["adn", "en", "and"], ["nciht", "de", "nicht"]]) {
+    assert.equal((await newProofreader().suggest({ word, dictionaries: [name] }))[0], meant);
+  }
 });
 
 test("the personal dictionary stores a word without its clitics", () => {

@@ -12,6 +12,9 @@ import { isChecked, normalized, wordsOf } from "./words.js";
 
 const MAX_SUGGESTIONS = 5;
 
+/** Return the words that result from swapping two adjacent letters. @param {string} word */
+const swapsOf = (word) => new Set(Array.from(word.slice(1), (letter, at) => word.slice(0, at) + letter + word[at] + word.slice(at + 2)));
+
 export class Proofreader {
   #load;
   /** @type {Map<string, Dictionary>} */
@@ -58,8 +61,11 @@ export class Proofreader {
   async suggest({ word, dictionaries: [name] }) {
     const all = (await this.#dictionary(name)).getSpellingSuggestions(normalized(word));
     // The German dictionary also offers the pieces of compounds.
-    const whole = all.filter((each) => !/^-|-$/.test(each)).slice(0, MAX_SUGGESTIONS);
-    return whole.map((each) => (word.includes("'") ? each : each.replaceAll("'", "’")));
+    const whole = all.filter((each) => !/^-|-$/.test(each));
+    // Swapped letters are the likeliest slip, but Hunspell ranks "the" low for "teh".
+    const swaps = swapsOf(normalized(word));
+    const best = whole.toSorted((one, other) => Number(swaps.has(other)) - Number(swaps.has(one))).slice(0, MAX_SUGGESTIONS);
+    return best.map((each) => (word.includes("'") ? each : each.replaceAll("'", "’")));
   }
 
   #usualLanguages() {
@@ -99,7 +105,10 @@ export class Proofreader {
     const isWrong = async (word, start) => {
       // The dot of "usw.", the hyphen of "Forschungs- und" and the apostrophe of "jusqu'" can be part of a word.
       const next = text[start + word.length] ?? "";
-      return isChecked(word) && !await this.#hasAny(/[.'’-]/.test(next) ? [word, word + next] : [word], dictionaries);
+      const spellings = /[.'’-]/.test(next) ? [word, word + next] : [word];
+      // The German dictionary lacks contractions such as "geht's".
+      const stems = dictionaries[0].startsWith("de") ? [word.replace(/['’]s$/, "")] : [];
+      return isChecked(word) && !await this.#hasAny([...new Set([...spellings, ...stems])], dictionaries);
     };
     /** @type {Mistake[]} */
     const mistakes = [];
