@@ -127,6 +127,26 @@ class PreviewTests(MergeCase):
         self.do(self.job())
         self.assertEqual((self.state().sent, self.state().wanted), (3, 3))
 
+    def test_replies_go_where_the_draft_says(self):
+        reply_to = b"Reply-To: =?utf-8?q?B=C3=BCro=2C_Ost?= <office@a.test>, b@b.test\r\n"
+        self.start(source=self.draft(kept_headers=reply_to))
+        self.do(self.job())
+        self.assertEqual(
+            [str(message["Reply-To"]) for _, message in self.delivered()],
+            ['"Büro, Ost" <office@a.test>, b@b.test'] * 3,
+        )
+
+    def test_addresses_that_would_be_dropped_are_refused(self):
+        boss = (NamedAddress("", "boss@a.test"),)
+        for more, problem in (
+            ({"cc": boss}, "Cc or Bcc"),
+            ({"bcc": boss}, "Cc or Bcc"),
+            ({"kept_headers": b"Reply-To: {{Email}}\r\n"}, "Reply-To"),
+            ({"kept_headers": b"Reply-To: {{Name}}@a.test\r\n"}, "Reply-To"),
+        ):
+            failure = self.failureResultOf(self.preparing(source=self.draft(**more)), BadMerge)
+            self.assertIn(problem, str(failure.value))
+
     def test_a_field_without_a_column_is_named(self):
         for text, problem in (
             ("{{Town}}", "“Town”; its columns are Name, Email"),

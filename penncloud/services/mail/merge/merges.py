@@ -17,7 +17,7 @@ from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.base.records import Row
 from penncloud.services.base.rights import Read
 from penncloud.services.common import Common
-from penncloud.services.formats.addresses import parse_address_list
+from penncloud.services.formats.addresses import BadAddress, parse_address, parse_address_list
 from penncloud.services.formats.csv_tables import write_rows
 from penncloud.services.identity.accounts import revocation_id
 from penncloud.services.identity.logins.requesters import Requester, account_for
@@ -44,6 +44,7 @@ from penncloud.services.mail.merge.records import (
     Status,
 )
 from penncloud.services.mail.merge.tables import MergeTable
+from penncloud.services.mail.message.headers import Headers
 from penncloud.services.mail.sending.sending import InvalidMessage
 from penncloud.services.mail.sending.templates import Template, known_signatures, read_template
 from penncloud.services.mail.settings.signatures import Signature, read_with_signatures
@@ -337,8 +338,21 @@ def reasons(merge: Merge, row: MergeRow) -> list[str]:
     return [*(texts[each] for each in row.problems), *failure]
 
 
+def _reply_to(headers: Headers) -> tuple[tuple[str, str], ...]:
+    """Return the names and addresses in a message's Reply-To. Raises BadMerge."""
+    problem = tr("the Reply-To of the message must have valid addresses, and no fields")
+    if "{{" in headers.text("reply-to"):
+        raise BadMerge(problem)
+    try:
+        return tuple((x.name, str(parse_address(x.address))) for x in headers.addresses("reply-to"))
+    except BadAddress as error:
+        raise BadMerge(problem) from error
+
+
 def _snapshot(template: Template, signature: Signature) -> tuple[MergeContent, list[bytes]]:
     """Return the message to store, and the contents of its files. Raises BadMerge."""
+    if template.headers.addresses("cc") or template.headers.addresses("bcc"):
+        raise BadMerge(tr("a mail merge sends no copies; remove Cc or Bcc from the message"))
     items = [*template.images, *template.attachments]
     if sum(each.size for each in items) > MAX_FILES_BYTES:
         limit = Size(MAX_FILES_BYTES)
@@ -351,7 +365,7 @@ def _snapshot(template: Template, signature: Signature) -> tuple[MergeContent, l
         text = f"{template.text.rstrip()}\n\n{signature.text}" if signature.text else template.text
     elif signature.html:
         html += f"<div><br></div>{signature.html}"
-    content = MergeContent(template.subject, text, html, tuple(files))
+    content = MergeContent(template.subject, text, html, tuple(files), _reply_to(template.headers))
     if len(CONTENTS.encode(content)) > MAX_TEXT_BYTES:
         raise BadMerge(tr("the text of the message is too long"))
     return content, [each.content() for each in items]

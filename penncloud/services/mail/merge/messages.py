@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 
 from attrs import frozen
+from msgspec.structs import replace
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import tr
@@ -30,7 +31,12 @@ from penncloud.services.mail.merge.records import (
     NoSuchMerge,
 )
 from penncloud.services.mail.message import plain_text
-from penncloud.services.mail.message.compose import MAX_SUBJECT_CHARS, Attachment, OutgoingMessage
+from penncloud.services.mail.message.compose import (
+    MAX_SUBJECT_CHARS,
+    Attachment,
+    OutgoingMessage,
+    address_field,
+)
 from penncloud.services.mail.sending.sending import Recipients, Sending
 from penncloud.store.table import Table
 
@@ -57,9 +63,9 @@ def field_names(content: MergeContent) -> list[str]:
 def _filled(content: MergeContent, lookup: Lookup) -> MergeContent:
     subject = fill_line(content.subject, lookup)[:MAX_SUBJECT_CHARS]
     if not content.html:
-        return MergeContent(subject, fill_text(content.text, lookup), "", content.files)
+        return replace(content, subject=subject, text=fill_text(content.text, lookup))
     html = fill_html(content.html, lookup)
-    return MergeContent(subject, plain_text.from_html(html), html, content.files)
+    return replace(content, subject=subject, text=plain_text.from_html(html), html=html)
 
 
 @frozen
@@ -93,6 +99,7 @@ class Messages:
         numbered = list(enumerate(content.files))
         images = [each for each in numbered if each[1].content_id]
         attached = [each for each in numbered if not each[1].content_id]
+        reply_to = [NamedAddress(*each) for each in content.reply_to]
         message = OutgoingMessage(
             sender=NamedAddress("", merge.sender),
             to=(),
@@ -101,6 +108,7 @@ class Messages:
             html=content.html,
             date=self._environment.now(),
             message_id="",
+            kept_headers=address_field("Reply-To", reply_to) if reply_to else b"",
             images=self._attachments(user, merge, images) if images else None,
             attachments=self._attachments(user, merge, attached) if attached else None,
         )

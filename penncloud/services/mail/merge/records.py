@@ -119,12 +119,16 @@ class MergeFile(Stored, frozen=True):
 
 
 class MergeContent(Stored, frozen=True):
-    """The message with its fields. It has `html`, which is sanitized, or else `text`."""
+    """The message with its fields. It has `html`, which is sanitized, or else `text`.
+
+    `reply_to` has the name and the address of each entry in that header.
+    """
 
     subject: str
     text: str
     html: str
     files: tuple[MergeFile, ...] = ()
+    reply_to: tuple[tuple[str, str], ...] = ()
 
 
 MERGE_ROWS: Final = RowKind("mail-merges/{owner}", "The mail merges of a user.")

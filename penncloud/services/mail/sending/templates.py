@@ -56,6 +56,7 @@ class Template:
     html: str
     images: Sequence[Item]
     attachments: Sequence[Item]
+    headers: Headers
 
 
 async def list_templates(
@@ -119,6 +120,7 @@ def as_template(message: Contents, signatures: Sequence[Signature]) -> Template:
         html=body,
         images=[each for each in message.attachments if each.part.content_id in shown],
         attachments=[each for each in message.attachments if each.part.content_id not in embedded],
+        headers=message.headers,
     )
 
 
