@@ -72,7 +72,7 @@ class LaunchTests(Ec2TestCase):
             for pair in rule["UserIdGroupPairs"]:
                 self.assertEqual(pair["GroupId"], group["GroupId"])
                 internal.add(rule["FromPort"])
-        self.assertEqual(public, {25, 443, 465, 587, 2500, 8080})
+        self.assertEqual(public, {25, 443, 465, 587, 2500, 3478, 8080})
         self.assertLessEqual({8500, 8600, 8700, 9600, 9700}, internal)
         ssh = [rule for rule in group["IpPermissions"] if rule["FromPort"] == 22]
         self.assertEqual(
