@@ -66,6 +66,17 @@ class ClaimTests(ClaimsCase):
         pending = (await ada.get(f"{self.path}/answers?pending=1")).text
         self.assertEqual(("Stamps" in pending, "Train" in pending), (True, False))
 
+    async def test_everybody_sees_that_an_editor_has_approved_their_own_claim(self):
+        await self.make()
+        own = await self.ada.call("POST", f"{self.path}/own-answers", {"values": {"for": ["Spa"]}})
+        for claim in (own, await self.claim("Train")):
+            decision = {"verdict": "approved", "version": claim["version"]}
+            await self.ada.call("PUT", f"{self.path}/answers/{claim['id']}/decision", decision)
+        table = (await (await self.browser("ada")).get(f"{self.path}/answers")).text
+        self.assertRegex(table, "(?s)>Self-approved<.*Spa.*>Approved<.*Train")
+        exported = (await self.ada.send("GET", f"{self.path}/export")).text
+        self.assertRegex(exported, "(?s)Spa,,,Self-approved,.*Train,1,,Approved,")
+
     async def test_a_second_claim_of_a_visitor_does_not_replace_the_first(self):
         await self.make()
         visitor = self.frontend.browser()

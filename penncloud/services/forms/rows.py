@@ -192,6 +192,8 @@ class Answer(Stored, frozen=True, omit_defaults=True):
     def status(self, design: Design) -> str:
         """Return the state of the approval in words, or "" if the answer needs none."""
         if self.decision:
+            if self.decision.verdict == "approved" and self.decision.decider == self.author:
+                return tr("Self-approved")
             return _VERDICTS[self.decision.verdict]
         return tr("Awaiting approval") if design.needs_approval else ""
 
