@@ -48,7 +48,7 @@ USER 10001:10001
 WORKDIR /srv
 VOLUME /srv /srv/penncloud-data
 # Pages, incoming mail, IMAP and submission, unless options of `penncloud up` choose other ports.
-EXPOSE 8080 2500 8143 8587
+EXPOSE 8080 2500 8143 8587 3478 3478/udp
 HEALTHCHECK --interval=30s --timeout=20s --start-period=120s CMD ["check-health"]
 ENTRYPOINT ["start"]
 CMD []

@@ -39,6 +39,7 @@ HARMLESS: dict[str, str] = {
     "Settings.default_quota_bytes: is now required": "likewise",
     "moved-documents: new row": "the previous release ignores it, and it has only ids and owners' names",
     "damage: new row": "the previous release ignores it, and the next job `damage` drops what has gone since",
+    "call/*: new row": "the previous release ignores it, and it has only the people of a call in progress",
     "link-index * *: removed column": "its key is declared as one string, with the same bytes",
     **dict.fromkeys(
         (

@@ -148,7 +148,7 @@ class SwitchTests(PartsCase):
 
     def test_the_configuration_takes_just_the_declared_parts(self):
         self.assertEqual(tuple(each.name for each in self.cloud.parts.all), PART_NAMES)
-        with self.assertRaisesRegex(ConfigurationError, "“mail” is not one of: chat, calendars"):
+        with self.assertRaisesRegex(ConfigurationError, "“mail” is not one of: chat, calls"):
             section(Cluster, {"disabled_parts": ["chat", "mail"]}, "[cluster]")
 
     def test_the_key_decides_about_the_parts_that_the_console_has_not_switched(self):
