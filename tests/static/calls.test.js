@@ -76,3 +76,35 @@ test("the test of the connection names the devices that fail, and a missing rela
     "This server has no relay, so calls work only within one network.",
   ]);
 });
+
+test("a connection whose sound stops arriving is replaced, although the browser still calls it connected", async (t) => {
+  const { tab } = await openWindow(await signUp(t), { audio: "NotFoundError" });
+  const connections = [];
+  let packetsReceived = 0;
+  let interruptions = 0;
+  tab.window.RTCPeerConnection = class extends tab.window.RTCPeerConnection {
+    number = connections.push(this);
+    getReceivers = () => [{ getStats: async () => new Map([["", { type: "inbound-rtp", packetsReceived }]]) }];
+  };
+  const { Link } = await tab.import("js/calls/link.js");
+  const link = new Link(true, { relays: () => [], tracks() {}, receivers: () => 1, changed() {}, interrupted: () => (interruptions += 1) });
+  t.after(() => link.close());
+  tab.freeze(1000);
+  await eventually(() => assert.equal(connections.length, 1));
+  connections[0].connectionState = "connected";
+  connections[0].dispatchEvent(new Event("connectionstatechange"));
+  async function receiveEachSecond(...counts) {
+    for (const count of counts) {
+      packetsReceived += count;
+      await tab.skip(1000);
+      await eventually(() => assert.ok(tab.isWaiting(1000)));
+    }
+  }
+
+  // Somebody without a microphone sends nothing, and a short gap is no reason either.
+  await receiveEachSecond(0, 0, 0, 0, 50, 0, 0, 50, 0, 0);
+  assert.equal(interruptions, 0);
+  await receiveEachSecond(0, 0, 0);
+  assert.equal(interruptions, 1);
+  await eventually(() => assert.equal(connections.length, 2));
+});

@@ -8,6 +8,9 @@ import { pause } from "./server.js";
 
 export const KINDS = /** @type {const} */ (["audio", "video", "screen"]);
 const DISCONNECTED_MS = 500;
+// Browsers take 5 to 10 s to report "disconnected". But even a muted microphone sends packets, so their absence tells it sooner.
+const CHECK_MS = 1000;
+const SILENT_CHECKS = 3;
 // For the first round that does not connect. Each further one gets more time, up to the maximum.
 const ROUND_MS = 6000;
 const MAX_ROUND_MS = 20_000;
@@ -28,6 +31,7 @@ const MAX_CAMERA_BITRATE = 900_000;
  * @property {() => number} receivers how many people get it
  * @property {(text: string) => Promise<unknown>} send
  * @property {() => void} changed is called when `tracks`, `isConnected` or `hasFailed` may have changed
+ * @property {() => void} interrupted is called when packets stop arriving
  */
 
 /** @param {RTCPeerConnection} connection */
@@ -37,6 +41,12 @@ async function isRelayed(connection) {
   const pair = [...report.values()].find((each) => each.selected || each.selectedCandidatePairId);
   const local = report.get((report.get(pair?.selectedCandidatePairId) ?? pair)?.localCandidateId);
   return local?.candidateType === "relay" || Boolean(local?.relayProtocol);
+}
+
+/** @param {RTCPeerConnection} connection @returns {Promise<number>} */
+async function countAudioPackets(connection) {
+  const report = await connection.getReceivers()[0]?.getStats().catch(() => null);
+  return [...(report?.values() ?? [])].find((each) => each.type === "inbound-rtp")?.packetsReceived ?? 0;
 }
 
 export class Link {
@@ -148,14 +158,37 @@ export class Link {
       if (round === this.#latest && round !== this.#active) {
         this.#active?.connection.close();
         this.#active = round;
+        this.#watch(round);
       }
       this.#failedRounds = 0;
       this.#renewLater(round);
-    } else if (round === this.#active && !this.#failedRounds) {
+    } else if (round === this.#active) {
       // Browsers take half a minute to go from "disconnected" to "failed".
-      this.#retryAfter(DISCONNECTED_MS);
+      this.#interrupt();
     }
     this.#around.changed();
+  }
+
+  /** Notice when the sound of the active round stops arriving. @param {Round} round */
+  async #watch(round) {
+    let packets = 0;
+    let silentChecks = 0;
+    while (round === this.#active && !this.#isClosed) {
+      await new Promise((resolve) => { setTimeout(resolve, CHECK_MS); });
+      const count = await countAudioPackets(round.connection);
+      silentChecks = count && count === packets ? silentChecks + 1 : 0;
+      packets = count;
+      if (silentChecks === SILENT_CHECKS && round === this.#active && !this.#isClosed) {
+        this.#interrupt();
+      }
+    }
+  }
+
+  #interrupt() {
+    this.#around.interrupted();
+    if (!this.#failedRounds) {
+      this.#retryAfter(DISCONNECTED_MS);
+    }
   }
 
   async #offer() {

@@ -73,21 +73,14 @@ export class Mesh {
 
   /** @param {string} id @param {boolean} offers */
   #connect(id, offers) {
-    let wasConnected = false;
-    const link = new Link(offers, {
+    return new Link(offers, {
       relays: () => this.#relays,
       tracks: this.#tracks,
       receivers: () => this.#members.size,
       send: (text) => this.#server.signal(id, text),
-      changed: () => {
-        // What has broken the link may also have broken the request that waits for signals.
-        if (wasConnected && !link.isConnected) {
-          this.#server.refresh();
-        }
-        wasConnected = link.isConnected;
-        this.#changed();
-      },
+      changed: this.#changed,
+      // What has broken the link may also have broken the request that waits for signals.
+      interrupted: () => this.#server.refresh(),
     });
-    return link;
   }
 }
