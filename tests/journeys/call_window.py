@@ -11,7 +11,7 @@ RECORDING = """{
     constructor(...options) { super(...options); connections.push(this); }
   };
 }"""
-_RECEIVED = """async () => {
+RECEIVED = """async () => {
   const open = connections.filter((each) => each.connectionState === "connected");
   return Promise.all(open.map(async (connection) => {
     const reports = await Promise.all(connection.getReceivers().map((each) => each.getStats()));
@@ -50,7 +50,7 @@ class CallWindow:
 
     def received(self, measure):
         """Return a measure for each connected person: `energy`, `frames` or `screen_frames`."""
-        return [each[measure] for each in self.page.evaluate(_RECEIVED)]
+        return [each[measure] for each in self.page.evaluate(RECEIVED)]
 
     def expect_media(self, people=1, measures=("frames", "energy")):
         """Wait until new frames have been decoded, and sound has been played, from so many people."""

@@ -1,0 +1,1 @@
+"""Calls between Chromium and Firefox across real routers, in network namespaces."""
