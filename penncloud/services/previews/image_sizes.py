@@ -7,8 +7,7 @@ camera's clock, in Unix seconds as if the clock showed UTC, or 0 if it is unknow
 
 from __future__ import annotations
 
-import calendar
-import time
+from datetime import UTC, datetime
 from io import BytesIO
 from typing import Final
 
@@ -49,6 +48,8 @@ def _taken_s(exif: Image.Exif) -> int:
     """Return when a photo was taken. Zones are ignored, because only some cameras record them."""
     try:
         text = exif.get_ifd(ExifTags.IFD.Exif)[ExifTags.Base.DateTimeOriginal]
-        return calendar.timegm(time.strptime(text[:19], "%Y:%m:%d %H:%M:%S"))
+        # `strptime` would import a module, which the confined process cannot do.
+        taken = datetime.fromisoformat(text[:10].replace(":", "-") + text[10:19])
+        return int(taken.replace(tzinfo=UTC).timestamp())
     except Exception:  # noqa: BLE001 - as above
         return 0

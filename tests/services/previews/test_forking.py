@@ -2,8 +2,11 @@
 
 import os
 import signal
+from io import BytesIO
 from pathlib import Path
 
+import msgspec
+from PIL import ExifTags, Image
 from twisted.internet.defer import CancelledError, Deferred
 from twisted.trial.unittest import TestCase
 
@@ -47,6 +50,14 @@ class ForkingTests(TestCase):
         for _ in range(3):
             await self.check_rendering()
         self.assertEqual((len(self.reactor.parents), self.reactor.children()), (1, []))
+
+    async def test_child_reads_when_a_photo_was_taken(self):
+        """It cannot import anything, which `strptime` does at its first call."""
+        exif, photo = Image.Exif(), BytesIO()
+        exif.get_ifd(ExifTags.IFD.Exif)[ExifTags.Base.DateTimeOriginal] = "1970:01:02 00:01:05"
+        Image.new("RGB", (6, 4)).save(photo, "JPEG", exif=exif)
+        answer = await self.render(once(b"[%d]\n%b" % (photo.tell(), photo.getvalue())))
+        self.assertEqual(msgspec.msgpack.decode(answer), [[[6, 4], 86_465]])
 
     async def test_child_has_only_its_own_pipes_and_no_secrets(self):
         os.environ["FORKING_TEST_SECRET"] = "1"
