@@ -106,6 +106,8 @@ test("trend lines fit by least squares", () => {
   const ys = [8.04, 6.95, 7.58, 8.81, 8.33, 9.96, 7.24, 4.26, 10.84, 4.82, 5.68];
   const equation = (kind, points) => equationOf(fitTrend(kind, points), String);
   assert.equal(equation("linear", [10, 8, 13, 9, 11, 14, 6, 4, 12, 7, 5].map((x, at) => [x, ys[at]])), "y = 0.500091x + 3.00009; R² = 0.6665");
+  assert.equal(equation("linear", [[1, 2.1], [3, 6.2], [2, 3.9], [4, 8.1]]), "y = 2.03x + 0; R² = 0.9979");
+  assert.equal(equation("linear", [[1, 3e-15], [2, 5e-15]]), "y = 2e-15x + 1e-15; R² = 1");
   const curve = (at) => [1, 2, 5].map((x) => [x, at(x)]);
   assert.equal(equation("exp", curve((x) => 2 * Math.exp(-0.5 * x))), "y = 2 e^(-0.5x); R² = 1");
   assert.equal(equation("log", curve((x) => 3 * Math.log(x) - 1)), "y = 3 ln(x) − 1; R² = 1");

@@ -43,7 +43,11 @@ test("uneven dates keep their distances, and texts as x values are numbered", (t
   const line = series("B", { kind: "line" });
   const dated = openChart(t, { series: [line], category_axis: { has_dates: true } }, [[], [46030, 1], [46000, 2], [46001, 3]]);
   assert.deepEqual(dated.drawn(), [[{ x: 46000, y: 2 }, { x: 46001, y: 3 }, { x: 46030, y: 1 }]]);
-  assert.equal(dated.configuration().options.scales.categories.ticks.includeBounds, false);
+  for (const [days, labelled] of [[[1, 3, 5, 6], [1, 3, 5]], [[1, 3, 5], [1, 3, 5]], [[1, 2], [1, 2]]]) {
+    const scale = { ticks: days.map((value) => ({ value })) };
+    dated.configuration().options.scales.categories.afterBuildTicks(scale);
+    assert.deepEqual(scale.ticks.map(({ value }) => value), labelled);
+  }
   assert.deepEqual(openChart(t, { series: [series("C", { kind: "scatter" })] }).drawn()[0].map(({ x }) => x), [1, 2, 3]);
 });
 

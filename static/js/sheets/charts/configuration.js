@@ -147,6 +147,14 @@ function valueScaleOf(axis, series, heights, format) {
   return { ...numberScaleOf(shown, series[0].values, format), beginAtZero: !isNarrow && !axis.is_logarithmic, stacked: series.some(isStackedBar) };
 }
 
+/** Remove the last tick if it is closer than the others, because its date would overlap. @param {{ticks: {value: number}[]}} scale */
+function dropCrowdedTick({ ticks }) {
+  const [third, second, last] = ticks.slice(-3).map(({ value }) => value);
+  if (last - second < 0.99 * (second - third)) {
+    ticks.pop();
+  }
+}
+
 /** @param {PlottedSeries} series */
 const isStackedBar = ({ kind, stacking }) => BARS.includes(kind) && Boolean(stacking);
 
@@ -248,7 +256,7 @@ function cartesianConfiguration(chart, format) {
   const scales = {
     categories: {
       ...(isScatter || isTimed ? numberScaleOf(categoryAxis, categories, format) : { ...scaleOf(categoryAxis), type: "category" }),
-      ...(isTimed && { bounds: "data" }),
+      ...(isTimed && { bounds: "data", afterBuildTicks: dropCrowdedTick }),
       axis: along,
       position: isTurned ? "left" : "bottom",
       // The first bar is at the bottom, where a numeric axis begins too.
@@ -258,9 +266,6 @@ function cartesianConfiguration(chart, format) {
       grid: { display: isScatter },
     },
   };
-  if (isTimed) {
-    scales.categories.ticks.includeBounds = false; // The last date would overlap the one before it.
-  }
   for (const [id, axis = {}, position] of /** @type {const} */ ([["first", chart.value_axis, isTurned ? "bottom" : "left"], ["second", chart.second_axis, isTurned ? "top" : "right"]])) {
     const isOwn = (/** @type {unknown} */ _, /** @type {number} */ index) => Boolean(series[index].is_secondary) === (id === "second");
     if (series.some(isOwn)) {

@@ -4,6 +4,7 @@
 
 /** @type {Record<string, {logX?: boolean, logY?: boolean}>} */
 const SCALES = { linear: {}, exp: { logY: true }, log: { logX: true }, power: { logX: true, logY: true } };
+const ROUNDING_ERROR = 1e-13;
 
 /** @param {number[]} numbers */
 const sum = (numbers) => numbers.reduce((total, each) => total + each, 0);
@@ -22,7 +23,8 @@ export function fitTrend(kind, points) {
   const [meanX, meanY] = [xs, ys].map((each) => sum(each) / each.length);
   const covariance = sum(xs.map((x, at) => (x - meanX) * (ys[at] - meanY)));
   const slope = covariance / sum(xs.map((x) => (x - meanX) ** 2));
-  const intercept = meanY - slope * meanX;
+  const difference = meanY - slope * meanX;
+  const intercept = Math.abs(difference) < ROUNDING_ERROR * Math.abs(meanY) ? 0 : difference;
   const spread = sum(ys.map((y) => (y - meanY) ** 2));
   /** @param {number} x */
   function at(x) {
