@@ -77,6 +77,25 @@ class MergeTests(ApiCase):
         preview = await browser.get(f"{answer.header('location')}/text")
         self.assertIn("$1.200,50 bis 02.04.2023", preview.text)
 
+    async def test_the_encoding_of_an_old_csv_file_is_chosen_for_emails_and_letters(self):
+        browser = self.frontend.browser()
+        await browser.log_in("ada")
+        link = await self.upload("mac.csv", "Email,Name\na@a.test,Jürgen".encode("mac-roman"))
+        letter = await self.upload("letter.docx", document(paragraph("{{Name}}")))
+        message = f"ada/drafts/{await self.draft('Hi')}"
+        fields = {"link": link, "message": message, "document": letter}
+        for url in ("/mail/merges", "/mail/merges/letters"):
+            self.assertIn("MAC-ROMAN: Jürgen", (await browser.post(url, fields)).text)
+        fields["encoding"] = "mac-roman"
+        preview = (await browser.post("/mail/merges", fields)).header("location")
+        self.assertIn("Thanks, Jürgen", (await browser.get(preview)).text)
+        letters = await browser.post("/mail/merges/letters", fields)
+        self.assertEqual(texts(letters.body), ["Jürgen"])
+        body = {"table": {"link": link, "encoding": "mac-roman"}, "document": letter}
+        self.assertEqual(
+            texts((await self.ada.send("POST", "/mail/letters", body)).body), ["Jürgen"]
+        )
+
     async def test_a_script_writes_to_the_respondents_of_a_form(self):
         design = {"title": "Fair", "questions": [{"id": "a", "kind": "text", "title": "Name"}]}
         path = (await self.ada.call("POST", "/forms", {"design": design}))["path"]

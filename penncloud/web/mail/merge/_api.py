@@ -24,6 +24,7 @@ from penncloud.services.mail.merge.records import (
 from penncloud.services.mail.merge.tables import MergeTable
 from penncloud.services.mail.sending.sending import REFUSALS, InvalidMessage
 from penncloud.web.core.api import UPGRADE_PENDING, Call, Endpoints
+from penncloud.web.core.encodings import Encoding
 from penncloud.web.core.endpoints import Body, FileResponse, IdempotencyKey, Page, Paging, Refusal
 from penncloud.web.core.forms import parse_number
 from penncloud.web.core.request import WebRequest
@@ -47,6 +48,7 @@ class MergeSource(Body, frozen=True):
     link: _Link = ""
     sheet: str = ""
     csv: str = ""
+    encoding: Encoding = ""
 
 
 class NewMailMerge(Body, frozen=True):
@@ -231,7 +233,9 @@ async def _sources(call: Call) -> Sources:
 async def _table(call: Call, sources: Sources, table: MergeSource) -> MergeTable:
     if table.link:
         _check_scope(call, table.link)
-    return await sources.table(table.link, table.sheet, table.csv)
+    return await sources.table(
+        await sources.file(table.link, table.encoding, table.csv), table.sheet
+    )
 
 
 def _check_scope(call: Call, link: str) -> None:

@@ -5,10 +5,11 @@ from __future__ import annotations
 import re
 from typing import Any, Final
 
-from attrs import frozen
+from attrs import evolve, frozen
 
 from penncloud.platform.i18n import tr, translate
 from penncloud.services.base.migrations import UpgradePending
+from penncloud.services.formats.tables.sources import TableFile
 from penncloud.services.mail.mailbox.folders import DRAFTS
 from penncloud.services.mail.merge.merges import STATUS_LABELS, Merges, Source, reasons
 from penncloud.services.mail.merge.records import ACCEPTABLE, BadMerge
@@ -19,6 +20,7 @@ from penncloud.services.mail.sending.sending import REFUSALS
 from penncloud.services.mail.sending.templates import list_templates
 from penncloud.web.core.application import see_other, send_download
 from penncloud.web.core.context import WebContext
+from penncloud.web.core.encodings import TextUpload
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
@@ -73,7 +75,10 @@ class MergePages:
             source = Source(
                 self._context.cloud.renamed.key(message[1]), message[2], int(message[3])
             )
-            table = await sources.table(_link_in(fields), fields.text("sheet", "").strip())
+            file = await sources.file(_link_in(fields), fields.text("encoding", ""))
+            if question := await self._ask_for_encoding(request, file):
+                return question
+            table = await sources.table(file, fields.text("sheet", "").strip())
             heading = fields.text("address_column", "").strip()
             merge = await sources.prepare(source, table, fields.text("sender", ""), heading)
         except (BadMerge, UpgradePending) as error:
@@ -173,7 +178,10 @@ class MergePages:
     async def download_letters(self, request: WebRequest) -> bytes:
         fields, sources = request.form(), self._sources(request)
         try:
-            table = await sources.table(_link_in(fields), fields.text("sheet", "").strip())
+            file = await sources.file(_link_in(fields), fields.text("encoding", ""))
+            if question := await self._ask_for_encoding(request, file):
+                return question
+            table = await sources.table(file, fields.text("sheet", "").strip())
             letters = await sources.letters(
                 fields.text("document", "").strip(), table, allows_empty="accept" in fields.fields
             )
@@ -184,6 +192,16 @@ class MergePages:
         name = f"{translate(tr('Letters'))}.docx"
         request.setHeader("content-disposition", disposition("attachment", name))
         return letters
+
+    async def _ask_for_encoding(self, request: WebRequest, file: TableFile) -> bytes | None:
+        """Return the page "Check the encoding", unless the file's encoding is known."""
+        if file.codec:
+            return None
+        upload = await TextUpload.read(self._context, request.form(), file.data)
+        if not upload.needs_question:
+            return None
+        # The file is read from its link again, so the page does not hold it.
+        return evolve(upload, data=b"").ask(self._context, request, request.path.decode())
 
     def _sources(self, request: WebRequest) -> Sources:
         return Sources(self._context, request.login.name, time_zone(request))

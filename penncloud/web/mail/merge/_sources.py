@@ -10,6 +10,7 @@ from attrs import frozen
 from penncloud.platform.i18n import message_of, tr
 from penncloud.services.formats.csv_tables import NotATable
 from penncloud.services.formats.import_notes import name_lines
+from penncloud.services.formats.readings import UnknownEncoding, chosen_codec
 from penncloud.services.formats.tables.sources import TableFile
 from penncloud.services.mail.mailbox.cells import MAX_UID
 from penncloud.services.mail.mailbox.mailbox import NoSuchEntry
@@ -46,16 +47,21 @@ class Sources:
     _user: str
     _zone: tzinfo
 
-    async def table(self, link: str, sheet: str, csv: str = "") -> MergeTable:
-        """Return the table behind a link, or that in a CSV text."""
-        context = self._context
+    async def file(self, link: str, encoding: str = "", csv: str = "") -> TableFile:
+        """Return the file behind a link, or that of a CSV text."""
         if not (link or csv):
             raise BadMerge(tr("choose a spreadsheet or a form"))
+        if not link:
+            return TableFile(csv.encode(errors="replace"))
         try:
-            if link:
-                file = await read_linked(context, self._user, self._zone, link, MAX_TABLE_BYTES)
-            else:
-                file = TableFile(csv.encode(errors="replace"))
+            file = await read_linked(self._context, self._user, self._zone, link, MAX_TABLE_BYTES)
+            return file._replace(codec=chosen_codec(encoding) or file.codec)
+        except (NotATable, UnknownEncoding) as error:
+            raise BadMerge(message_of(error)) from error
+
+    async def table(self, file: TableFile, sheet: str) -> MergeTable:
+        context = self._context
+        try:
             file = await as_displayed(
                 context.environment, context.renderer, self._user, file, sheet
             )
