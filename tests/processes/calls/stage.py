@@ -3,7 +3,8 @@
 import itertools
 import json
 import shutil
-from contextlib import ExitStack
+import tempfile
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -30,8 +31,24 @@ def _secret_with_id(start):
     return next(each for each in secrets if peer_id(each).startswith(start))
 
 
+class _Resources:
+    """The two methods of a test case that `Machines` needs."""
+
+    def __init__(self, stack):
+        self.addCleanup = stack.callback
+        self._directory = stack.enter_context(tempfile.TemporaryDirectory())
+
+    def mktemp(self):
+        return tempfile.mkdtemp(dir=self._directory)
+
+
 class Stage:
-    """`case` is a test case, or has its methods `mktemp` and `addCleanup`."""
+    @classmethod
+    @contextmanager
+    def open(cls):
+        """Build the networks, and remove everything afterwards. Raises SkipTest."""
+        with ExitStack() as stack:
+            yield cls(_Resources(stack))
 
     def __init__(self, case):
         if not (find_chromium() and all(map(shutil.which, ("firefox-esr", "nft", "turnserver")))):

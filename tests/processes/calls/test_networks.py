@@ -4,6 +4,8 @@ A test has many cases, because starting the cloud and the browsers costs more th
 """
 
 import time
+from concurrent.futures import ThreadPoolExecutor
+from functools import wraps
 from io import BytesIO
 
 from PIL import Image, ImageChops, ImageDraw, ImageFont
@@ -45,12 +47,25 @@ def ports(udp, tcp, https):
     return [f"{name} of cloud.test is {state} for calls." for name, state in states]
 
 
+def on_stage(test):
+    """Run a test in a new thread, because a journey may have left its Playwright running in this one."""
+
+    def run(case):
+        with Stage.open() as case.stage:
+            test(case)
+
+    @wraps(test)
+    def in_thread(case):
+        with ThreadPoolExecutor(1) as thread:
+            thread.submit(run, case).result()
+
+    return in_thread
+
+
 @second_tier
 @disaster
 class CallTests(SynchronousTestCase):
-    def setUp(self):
-        self.stage = Stage(self)
-
+    @on_stage
     def test_difficult_networks_and_interruptions(self):
         self.stage.start_behind_router()
         for case in (
@@ -175,6 +190,7 @@ class CallTests(SynchronousTestCase):
         stage.sites[0].configure()
         stage.expect_media()
 
+    @on_stage
     def test_a_relayed_call_returns_when_its_machine_dies(self):
         stage = self.stage
         stage.start_three_machines()
