@@ -48,6 +48,7 @@ class WordWritingTests(WordJourney):
 
         find = self.stored(bob)
         self.assertEqual(texts_of(find("w:ins")), ["within ", "thirty day", "s"])
+        self.assertEqual(len({values(each)["id"] for each in find("w:ins")}), 3)
         self.assertEqual(texts_of(find("w:p/w:r")), ["one hundred and ", ""])
         self.assertEqual(len(find("w:p/w:r/w:drawing")), 1)
 

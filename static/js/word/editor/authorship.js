@@ -18,6 +18,8 @@ const ADDITIONS = new Set(["insertText", "insertTab", "insertHardBreak", "insert
 const PASTES = new Set(["insertFragment", "pasteTableRows"]);
 // What counts as a character besides text, as in services/word/authorship.py.
 const SIGNS = new Set(["tab", "br", "drawing", "footnoteReference", "endnoteReference"]);
+// The first of as many random IDs. Word counts from 0, and reads 31 bits.
+const SPARE_IDS = 2 ** 29;
 // No file has this author.
 const revision = { author: `Pending ${newId()}` };
 
@@ -70,6 +72,19 @@ function withPendingOutside(node) {
   return [before, children[index], ...withPendingOutside(after)].filter((each) => each.children?.length);
 }
 
+/** Give each further piece of a split insertion an ID of its own, as ECMA-376 requires. @param {XmlNode[]} siblings */
+function withUniqueIds(siblings) {
+  const seen = new Set();
+  return siblings.map((node) => {
+    const id = INSERTIONS.has(node.localName ?? "") && attributeOf(node, "id");
+    const isRepeated = id && seen.has(id);
+    seen.add(id);
+    const renumbered = (/** @type {{ localName: string, value: string }} */ each) => (
+      each.localName === "id" ? { ...each, value: String(SPARE_IDS + Math.floor(Math.random() * SPARE_IDS)) } : each);
+    return isRepeated ? { ...node, attributes: node.attributes?.map(renumbered) } : node;
+  });
+}
+
 /** Return a tree in which the pending additions are accepted. Typed letters would otherwise have a run each. @param {XmlNode} node @returns {XmlNode} */
 function accepted(node) {
   if (!pendingIn(node).length) {
@@ -87,7 +102,7 @@ function accepted(node) {
       children.push(accepted(child));
     }
   }
-  return { ...node, children };
+  return { ...node, children: withUniqueIds(children) };
 }
 
 export class Authorship {
