@@ -175,7 +175,7 @@ CASES = {
         [[_rows(Delete, DATA, 3)]],
         {"Costs": "A1:D3"},
         {"Data!H1": 40},
-        message="Charts, if you undo this deletion",
+        message="Sparklines, if you undo this deletion",
     ),
     "deleting a comment and a link": Case(
         [[_rows(Delete, DATA, 2)]], values={"Data!H1": 30}, message="Links"
