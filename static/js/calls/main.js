@@ -6,6 +6,7 @@ import { testConnection } from "./connection-test.js";
 import { describeFailure, Devices } from "./devices.js";
 import { KINDS } from "./link.js";
 import { Mesh } from "./mesh.js";
+import { RING_MS } from "./ringing.js";
 import { CallServer } from "./server.js";
 import { Setup } from "./setup.js";
 import { Tiles } from "./tiles.js";
@@ -31,18 +32,27 @@ function runCall() {
   const tiles = new Tiles(root, devices, (peer, admits) => server.decide(peer, admits).catch((error) => showProblem(error.message)));
   const setup = new Setup(form, devices, (kind) => (kind ? devices.tracks[kind] && use(kind, devices.start(kind)) : tiles.play()));
   let isServerLost = false;
+  /** Only a conversation of two rings. @type {"calling" | "unanswered" | "over"} */
+  let ring = "rings" in root.dataset ? "calling" : "over";
   let hasLinkProblem = false;
+  /** @type {Map<string, string>} */
+  const deviceProblems = new Map();
 
   /** Wait for a device, and tell why it does not start. @param {import("./link.js").Kind} kind @param {Promise<void>} starting */
   async function use(kind, starting) {
     try {
       await starting;
+      if (!deviceProblems.delete(kind)) {
+        return;
+      }
     } catch (error) {
       // Not sharing a screen is the user's choice.
-      if (kind !== "screen") {
-        showProblem(describeFailure(kind, /** @type {Error} */ (error)));
+      if (kind === "screen") {
+        return;
       }
+      deviceProblems.set(kind, describeFailure(kind, /** @type {Error} */ (error)));
     }
+    showProblem([...deviceProblems.values()].join(" "));
   }
 
   function devicesChanged() {
@@ -70,7 +80,8 @@ function runCall() {
     if (root.dataset.stage !== "call") {
       return "";
     }
-    const people = others ? trn("{count} person", "{count} people", others + 1) : tr("Nobody else is here.");
+    const aloneTexts = { calling: tr("Calling…"), unanswered: tr("No answer."), over: tr("Nobody else is here.") };
+    const people = others ? trn("{count} person", "{count} people", others + 1) : aloneTexts[ring];
     return isServerLost ? tr("The server cannot be reached. The call continues, but nobody can join.") : people;
   }
 
@@ -107,9 +118,19 @@ function runCall() {
     isServerLost = false;
     root.dataset.stage = view.is_waiting ? "waiting" : "call";
     mesh.update(view);
+    if (mesh.members.length) {
+      ring = "over";
+    }
     find("[data-do=video]").disabled = limitVideo();
     tiles.showLobby(view.peers.filter((peer) => peer.is_waiting));
     render();
+  }
+
+  function endRing() {
+    if (ring === "calling") {
+      ring = "unanswered";
+      render();
+    }
   }
 
   function showOutage() {
@@ -137,6 +158,7 @@ function runCall() {
     }
     root.dataset.stage = "isUser" in root.dataset ? "call" : "waiting";
     find("[data-do=audio]").focus();
+    setTimeout(endRing, RING_MS);
     setup.update();
     try {
       await server.stay(() => ({ media: devices.media, name: form.elements.name?.value ?? "" }), showView, showOutage);
@@ -178,6 +200,10 @@ function runCall() {
     actions[name ?? ""]?.();
   });
   form.addEventListener("submit", join);
+  // Until now, they would have reloaded the page.
+  for (const button of form.elements.with) {
+    button.disabled = false;
+  }
   addEventListener("online", () => server.refresh());
   addEventListener("pagehide", () => root.dataset.stage === "preview" || end());
   addEventListener("beforeunload", (event) => mesh.members.length && event.preventDefault());

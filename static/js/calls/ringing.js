@@ -6,7 +6,7 @@ import { markRead } from "../notifications/requests.js";
 import { openCall } from "./window.js";
 
 // As `RING_S` on the server, which sends no event when the link to a meeting stops ringing.
-const RING_MS = 45_000;
+export const RING_MS = 45_000;
 const BEAT_S = 3;
 
 /** @typedef {{ key: string, title: string, url: string }} Ring */
@@ -25,11 +25,25 @@ export function showRing(ring) {
     const { ending } = shown;
     const signal = AbortSignal.any([ending.signal, AbortSignal.timeout(RING_MS)]);
     const banner = createBanner(ring, () => ending.abort());
-    // Within a modal dialog, nothing else could be clicked.
-    (document.querySelector(":modal") ?? document.getElementById("notices"))?.append(banner);
-    banner.showPopover();
-    signal.addEventListener("abort", () => banner.remove());
+    const dialogs = new MutationObserver(() => keepInReach(banner));
+    dialogs.observe(document.body, { subtree: true, childList: true, attributeFilter: ["open"] });
+    keepInReach(banner);
+    signal.addEventListener("abort", () => {
+      dialogs.disconnect();
+      banner.remove();
+    });
     playRingtone(signal).catch(() => {});
+  }
+}
+
+/** Show the banner in the topmost modal dialog, because nothing else can be clicked. @param {HTMLElement} banner */
+function keepInReach(banner) {
+  const focused = /** @type {HTMLElement} */ (document.activeElement ?? document.body);
+  const parent = focused.closest(":modal") ?? document.querySelector(":modal") ?? document.getElementById("notices");
+  if (parent && banner.parentElement !== parent) {
+    parent.append(banner);
+    // The Tab key leads from the source to the banner, and typing is not interrupted.
+    banner.showPopover({ source: focused });
   }
 }
 
