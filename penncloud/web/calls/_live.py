@@ -43,5 +43,6 @@ class _CallFeed(FullyStampedFeed):
         people = await self._cloud.people.get_many(each.user for each in peers)
         stamp = await self._cloud.offered(CallChannels).stamp(self._channel)
         data = {"people": [people[user].label for user in dict.fromkeys(x.user for x in peers)]}
-        position = hashlib.sha256(msgspec.json.encode(data)).hexdigest()[:12]
+        state = msgspec.json.encode([data, [each.id for each in peers]])
+        position = hashlib.sha256(state).hexdigest()[:12]
         return Batch([] if position == cursor else [Event(position, data)], stamp=stamp)
