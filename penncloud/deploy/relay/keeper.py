@@ -100,7 +100,7 @@ class RelayKeeper:
         return RelayReport(
             host=lb.public_host,
             port=lb.turn_port,
-            https_port=lb.port if has_tls else 0,
+            has_tls=has_tls,
             is_installed=bool(program),
             failure=await self._relay.failure() if self._relay else "",
         )

@@ -39,13 +39,13 @@ class RelayReport(msgspec.Struct, tag="agent-relay-report", frozen=True):
     """The response to `RunRelay`. `port` is 0 if the machine is not meant to run a relay.
 
     host: the machine's address among the others.
-    https_port: where the load balancer accepts TURN over TLS, or 0.
+    has_tls: the load balancer accepts TURN over TLS.
     failure: why the relay keeps ending.
     """
 
     host: str = ""
     port: int = 0
-    https_port: int = 0
+    has_tls: bool = False
     is_installed: bool = True
     failure: str = ""
 

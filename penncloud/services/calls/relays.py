@@ -11,6 +11,7 @@ from contextlib import suppress
 from functools import lru_cache, partial
 from hashlib import sha256
 from typing import Final
+from urllib.parse import urlsplit
 
 import msgspec
 
@@ -33,6 +34,7 @@ MAX_MACHINES: Final = 3
 _KEPT_S: Final = 10.0
 _PATIENCE_S: Final = 1.0
 _MAX_NAMES: Final = 16
+_HTTPS_PORT: Final = 443
 
 
 class IceServer(msgspec.Struct, frozen=True):
@@ -53,19 +55,20 @@ class Relays:
         self._reading = CachedCall(common.environment.reactor, self._read_working)
         self._lookup_of = lru_cache(_MAX_NAMES)(self._create_lookup)
 
-    async def for_peer(self, room: Room, peer_id: str, host: str) -> list[IceServer]:
-        """Return the relays with new credentials. `host` is the browser's name for the cloud."""
+    async def for_peer(self, room: Room, peer_id: str, authority: str) -> list[IceServer]:
+        """Return the relays with new credentials. `authority` is the `Host` header of the browser."""
         await self._reading.refresh(_KEPT_S, _PATIENCE_S)
         reports = self._working
         if not reports:
             return []
-        host = host.strip("[]")
+        url = urlsplit(f"https://{authority}")
+        host = url.hostname or ""
         addresses = await self._addresses_of(host) if len(reports) > 1 else []
         secret = await self._secret()
         expires_at = int(self._common.environment.now()) + CREDENTIALS_S
 
         ticket = Ticket.issue(secret, room.user or f"visitor {peer_id}", expires_at, room.name)
-        urls = relay_urls(reports, host, addresses, room.name)
+        urls = relay_urls(reports, host, addresses, room.name, url.port or _HTTPS_PORT)
         return [IceServer(urls, ticket.username, ticket.password(secret))]
 
     async def findings(self) -> list[Finding]:
@@ -99,9 +102,12 @@ class Relays:
 
 
 def relay_urls(
-    reports: Sequence[RelayReport], host: str, addresses: Sequence[str], room: str
+    reports: Sequence[RelayReport], host: str, addresses: Sequence[str], room: str, https_port: int
 ) -> list[str]:
-    """Return the URLs (RFC 7064, 7065) for a browser that knows the cloud as `host`, with `addresses`."""
+    """Return the URLs (RFC 7064, 7065) for a browser that knows the cloud as `host`, with `addresses`.
+
+    `https_port` is the one that the browser uses, which a router may forward to another port.
+    """
     first = next((each for each in reports if each.host == host), reports[0])
     # Round-robin DNS knows the public addresses of machines behind a NAT, as on EC2.
     public = [each for each in addresses if ip_version(each) == 4] or addresses
@@ -115,6 +121,6 @@ def relay_urls(
     urls = [f"stun:{url_host(host)}:{first.port}"]
     for name, port in dict.fromkeys([(host, first.port), *machines[:MAX_MACHINES]]):
         urls += [f"turn:{url_host(name)}:{port}?transport={each}" for each in ("udp", "tcp")]
-    if first.https_port:
-        urls.append(f"turns:{url_host(host)}:{first.https_port}?transport=tcp")
+    if first.has_tls:
+        urls.append(f"turns:{url_host(host)}:{https_port}?transport=tcp")
     return urls

@@ -114,7 +114,7 @@ class CallRoutes(Pages):
         user = (await self._open(request, name)).user
         if not user:
             return json_response(request, {"relays": None})
-        host = request.getRequestHostname().decode()
+        host = request.getHeader("host") or ""
         relays = await self._feature.relays.for_peer(Room(f"test-{user}", user), "", host)
         return json_response(request, {"relays": relays})
 
@@ -164,7 +164,7 @@ class CallRoutes(Pages):
             for each in peers
         ]
         is_waiting = view.me.standing == "waiting"
-        host = request.getRequestHostname().decode()
+        host = request.getHeader("host") or ""
         relays = [] if is_waiting else await self._feature.relays.for_peer(room, view.me.id, host)
         return {
             "id": view.me.id,
