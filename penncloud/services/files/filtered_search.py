@@ -10,11 +10,19 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.base.text_index.dates import BadDate, filtered_period
 from penncloud.services.base.text_index.query import BadQuery, SearchQuery, without_filters
 from penncloud.services.files.finding import Bounds, Query, find_latest
+from penncloud.services.files.home.home import Home
 from penncloud.services.files.home.sorting import is_shown
 from penncloud.services.files.search.filters import NAMES, TYPES, FileFilter, parse_types
 from penncloud.services.files.search.name_search import name_words
 from penncloud.services.files.service import Files
-from penncloud.services.files.tree.entries import Entry, FilesError, Folder, if_exists
+from penncloud.services.files.tree.entries import (
+    ROOT,
+    Entry,
+    FilesError,
+    Folder,
+    NoSuchEntry,
+    if_exists,
+)
 from penncloud.services.formats.folding import fold
 
 # A limit of the time, even this one, lets the search use the index by time.
@@ -41,17 +49,30 @@ async def read_filter(files: Files, user: str, query: SearchQuery) -> FileFilter
         period = filtered_period(query.filters, zone, common.environment.now(), reader_locale.get())
     except BadDate as error:
         raise BadQuery(message_of(error)) from error
-    return FileFilter(types, *period, await _folder(files, user, query.filters.get("in", [""])[-1]))
+    folder = await _folder(files.home(user), query.filters.get("in", [""])[-1])
+    return FileFilter(types, *period, folder)
 
 
-async def _folder(files: Files, user: str, text: str) -> tuple[str, ...]:
+async def _folder(home: Home, text: str) -> tuple[str, ...]:
+    """Return the path of the folder that a user has typed, in any case. Raises UnknownFilter."""
+    folder_id = ROOT
     try:
-        found = await files.home(user).resolve([each for each in text.split("/") if each])
-    except FilesError:
-        found = None
-    if not isinstance(found, Folder):
-        raise UnknownFilter(tr("There is no folder “{name}”.", name=text))
-    return found.names
+        for name in filter(None, text.split("/")):
+            entry = await _find_in_any_case(home, folder_id, name)
+            if entry is None or not entry.is_folder:
+                raise NoSuchEntry
+            folder_id = entry.id
+        return (await home.folder(folder_id)).names
+    except FilesError as error:
+        raise UnknownFilter(tr("There is no folder “{name}”.", name=text)) from error
+
+
+async def _find_in_any_case(home: Home, folder_id: str, name: str) -> Entry | None:
+    if exact := await home.find(folder_id, name):
+        return exact
+    place = await home.places.place(folder_id)
+    similar = await place.tree.find_in_any_case(place.folder_id, name)
+    return await home.find(folder_id, similar.name) if similar else None
 
 
 async def find_filtered(

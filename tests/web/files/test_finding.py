@@ -63,6 +63,7 @@ class FilterTests(FindingCase):
             "budget on:2022": ["budget.pdf"],
             "budget in:docs": ["budget.xlsx", "budget.pdf", "minutes.txt"],
             'budget in:"/docs/Old plans/"': ["budget.pdf"],
+            'budget in:"Docs/old plans"': ["budget.pdf"],
             "plans is:folder": ["Old plans"],
         }.items():
             self.assertEqual(names_in(await self.search(text)), expected, text)
