@@ -1,4 +1,4 @@
-"""The step of `penncloud setup` that installs coturn, the relay for calls."""
+"""The step of `penncloud setup` and `join` that installs coturn, the relay for calls."""
 
 from __future__ import annotations
 

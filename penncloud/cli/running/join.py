@@ -25,6 +25,7 @@ from penncloud.cli.running._running import (
     detach_from_terminal,
     stop_on_signals,
 )
+from penncloud.cli.running._setup_relay import install_coturn
 from penncloud.deploy.cloud_access import open_cloud
 from penncloud.deploy.data_directory.configuration import balancer_url, public_url
 from penncloud.deploy.data_directory.layout import Layout
@@ -247,6 +248,7 @@ class _Join:
         print_line(f"{self._topology.machine} has joined. PennCloud is ready at {url}")
         if self._unit:
             print_line(f"systemd runs it as {self._unit}, also after a reboot.")
+            install_coturn(has_systemd=True)
         elif not container.runs(self._layout.root):
             data = shlex.quote(str(self._layout.root))
             print_line(f"After a stop or a reboot, start it with: penncloud up --data {data}")
