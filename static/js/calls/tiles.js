@@ -53,6 +53,7 @@ export class Tiles {
       const key = /** @type {HTMLElement | null | undefined} */ (button?.closest("[data-key]"))?.dataset.key;
       if (key) {
         decide(key, button?.value === "admit");
+        find(root, "[data-do=audio]").focus(); // The button is about to disappear.
       }
     });
     addEventListener("resize", () => this.#arrange());
