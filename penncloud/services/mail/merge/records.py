@@ -15,7 +15,9 @@ from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.records import BYTES, TEXT, RowKind, digits, json_of, worded_json_of
 from penncloud.services.identity.bindings import Bindings
 
-MERGE_JOB: Final = JobKind("mail-merges", "Sends the mail merges of a user, and deletes old ones.")
+MERGE_JOB: Final = JobKind(
+    "mail-merges", "Sends the mail merges of a user, and deletes old ones.", is_per_owner=True
+)
 
 # "stopped" can be resumed, and "ended" cannot. Users do not see a merge that is "incomplete".
 State = Literal["incomplete", "preview", "sending", "stopped", "ended", "done"]
