@@ -10,7 +10,8 @@ function watchChannel() {
   watching.abort();
   watching = new AbortController();
   const button = /** @type {HTMLElement | null} */ (document.querySelector("[data-call-room]"));
-  if (!button) {
+  const note = /** @type {HTMLElement | null} */ (document.querySelector("[data-call-people]"));
+  if (!button || !note) {
     return;
   }
   /** @param {{ people: string[] }} call */
@@ -19,7 +20,6 @@ function watchChannel() {
     const label = people.length ? tr("Join the call") : tr("Start a call");
     Object.assign(button, { ariaLabel: label, title: label, className: `scripted ${people.length ? "primary" : "quiet"}` });
     Object.assign(button.querySelector("span") ?? {}, { textContent: label, hidden: !people.length });
-    const note = /** @type {HTMLElement} */ (document.querySelector("[data-call-people]"));
     note.hidden = !people.length;
     note.textContent = tr("In the call: {names}", { names });
   };
