@@ -37,6 +37,9 @@ penncloud settings --guests users
 penncloud guest add gina@example.net --full-name "Gina Gast"
 penncloud guest limit gina@example.net 2030-12-31
 penncloud guest list
+penncloud group create board
+penncloud group add board chair@example.net
+penncloud group remove board chair@example.net
 penncloud guest remove gina@example.net
 penncloud guest add gina@example.net
 penncloud guest promote gina@example.net gina

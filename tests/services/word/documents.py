@@ -1,7 +1,7 @@
 """Small Word files for tests, and the child's answers without a process."""
 
 from io import BytesIO
-from zipfile import ZIP_DEFLATED, ZipFile
+from zipfile import ZIP_DEFLATED, ZipFile, ZipInfo
 
 from penncloud.services.word import child
 from penncloud.services.word.word_files import WordFiles
@@ -98,9 +98,9 @@ def relationships(**targets):
 
 def pack(parts):
     result = BytesIO()
-    with ZipFile(result, "w", ZIP_DEFLATED, compresslevel=1) as archive:
+    with ZipFile(result, "w") as archive:
         for name, content in parts.items():
-            archive.writestr(name, content)
+            archive.writestr(ZipInfo(name), content, ZIP_DEFLATED, 1)  # without the time
     return result.getvalue()
 
 
