@@ -17,10 +17,10 @@ from tests.rights.ways import begin
 from tests.tiers import second_tier
 
 NEW = {"owner": "zora", "colleague": "yves", "newcomer": "xenia"}
-# "owner" is also an ordinary word.
+# "owner" and "a colleague" are also ordinary words.
 _TYPED_NAME = re.compile(r"(?<!:)\b(?:colleague|newcomer)\b|(?<=[/=])owner\b|\bowner(?=@)")
 _SHOWN_NAME = re.compile(
-    r"(?<![\w/:-])(?:colleague|newcomer|owner(?=@))\b|(?<=:)(?<!\"kind\":)\"owner\""
+    r"(?<![\w/:-])(?<!\ba )(?:colleague|newcomer|owner(?=@))\b|(?<=:)(?<!\"kind\":)\"owner\""
 )
 # A preview also covers the old address and login. The ids of the world's meetings are usernames.
 _RIGHT_IN_PREVIEW = re.compile(
@@ -35,7 +35,7 @@ KEEP_OLD_NAMES = {
     "offline copies of earlier mail": r"/offline/items/mail",
     "earlier events": r"/events\b|/calendar/\w+/export",
     "earlier notifications": r"/notifications",
-    "the old address as a sender": r"/mail/(settings|compose|drafts/)",
+    "the old address as a sender": r"/mail/(settings|compose|drafts/|merges)",
     "stored data": r"/export$|/admin/cells|/jobs",
     "the log is searchable by both": r"/audit",
     "ids that apps have stored": r"^/ocs/|^/session$",

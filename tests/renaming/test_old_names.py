@@ -42,7 +42,7 @@ _INTENDED = {
 # The requests whose responses may have an old name, and why.
 KEEP_OLD_NAMES = {
     "the user can still send from the old address": (
-        r"/mail/(settings|compose|drafts/|inbox/1/(edit|forward|reply))"
+        r"/mail/(settings|compose|merges$|drafts/|inbox/1/(edit|forward|reply))"
     ),
     "stored data": r"/(account|users/\w+|groups/\w+)/export$|/admin/cells|/jobs",
     "the log is searchable by both": r"/audit",

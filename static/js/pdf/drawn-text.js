@@ -5,7 +5,7 @@
 import { AnnotationEditorType } from "../../vendor/pdfjs/pdf.min.mjs";
 
 const PIXELS_PER_PT = 4;
-const FONTS = "Helvetica, Arial, sans-serif";
+const FONTS = "Helvetica, Arial, sans-serif"; // not translated
 const PADDING_PT = 2;
 const LINE_HEIGHT = 1.35;
 // For a field whose font size is automatic.

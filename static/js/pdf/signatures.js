@@ -4,7 +4,7 @@ const LINE_PX = 8;
 // Of a new signature on the page, in points.
 const DRAWN_HEIGHT_PT = 32;
 const TYPED_HEIGHT_PT = 22;
-const FONT = { fontFamily: '"Segoe Script", "Snell Roundhand", "URW Chancery L", Z003, cursive', fontStyle: "italic", fontWeight: "400" };
+const FONT = { fontFamily: '"Segoe Script", "Snell Roundhand", "URW Chancery L", Z003, cursive', fontStyle: "italic", fontWeight: "400" }; // not translated
 
 export class SignatureDialog {
   /** Whether a new signature waits for its lines. PDF.js cannot serialize it then. */

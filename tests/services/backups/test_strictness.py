@@ -48,6 +48,7 @@ MEANINGS = {
 EXCEPTIONS = {
     "StoredSession.administrator": "the account decides that at each request",
     "Design.is_public": "the secret of the link gives the access",
+    "Design.allows_several": "it changes how often people respond, not who can",
     "ResetLink.expires": "it never changes for one token",
     "Login.scopes": "every restore revokes the tokens of applications",
     "Entry.is_closed": "the user has only hidden a conversation",

@@ -26,7 +26,7 @@ class DateCase(FormsCase):
         super().setUp()
         self.dates, self.mails = self.feature.dates, {}
 
-        async def send(_self, user, token, sender, recipient, *, subject, text, calendar):
+        async def send(_self, user, token, sender, recipient, *, subject, text, calendar, **_):
             self.mails.setdefault(
                 token, (recipient.address, f"{recipient} {subject} {text} {calendar}")
             )

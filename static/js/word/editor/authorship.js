@@ -21,7 +21,7 @@ const SIGNS = new Set(["tab", "br", "drawing", "footnoteReference", "endnoteRefe
 // The first of as many random IDs. Word counts from 0, and reads 31 bits.
 const SPARE_IDS = 2 ** 29;
 // No file has this author.
-const revision = { author: `Pending ${newId()}` };
+const revision = { author: `Pending ${newId()}` }; // not translated
 
 // An element without children marks a paragraph or a row.
 const trackedTextsIn = nodeFinder((node) => TRACKED_TEXTS.has(node.localName ?? "") && Boolean(node.children?.length));
