@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextvars import Context
 from functools import partial
@@ -18,6 +19,8 @@ from penncloud.services.base.records import Row
 from penncloud.store.table import Subscription, Table, Unavailable
 
 RETRY_S: Final = 1.0
+# The report of a write can arrive after the next writes.
+_OWN_WRITES: Final = 4
 
 DueRead = Callable[[], Coroutine[Any, Any, None]]
 
@@ -65,9 +68,11 @@ class Follower:
     _due_s: float = field(default=math.inf, init=False)
     _timer: IDelayedCall | None = field(default=None, init=False)
     _watches: dict[bytes, Subscription] = field(factory=dict, init=False)
-    # Changes (row, version) since the read began. Two suffice: at most one is the read's own write.
+    # Changes (row, version) since the read began. With more than `_OWN_WRITES`, one is somebody else's.
     _changes: set[tuple[bytes, int]] = field(factory=set, init=False)
-    _own_write: tuple[bytes, int] | None = field(default=None, init=False)
+    _own_writes: deque[tuple[bytes, int]] = field(
+        factory=lambda: deque(maxlen=_OWN_WRITES), init=False
+    )
 
     @property
     def is_requested(self) -> bool:
@@ -93,11 +98,11 @@ class Follower:
             self._schedule()
 
     def skip_own_write(self, row: bytes, version: int) -> None:
-        """Do not read again for a write of the current read, if the watch reports it within `interval_s`.
+        """Do not read again when the watch reports this write of the current read.
 
         That report can include an earlier change by somebody else, so also request reads from time to time.
         """
-        self._own_write = row, version
+        self._own_writes.append((row, version))
 
     def stop(self) -> None:
         """End the watches, and begin no more reads. A running read continues."""
@@ -108,9 +113,9 @@ class Follower:
     def _changed(self, row: bytes, version: int) -> None:
         change = row, version
         if self.is_reading:
-            if len(self._changes) <= 1:
+            if len(self._changes) <= _OWN_WRITES:
                 self._changes.add(change)
-        elif change != self._own_write or self._clock.seconds() >= self._began_s + self.interval_s:
+        elif change not in self._own_writes:
             self.read_soon()
 
     def _schedule(self) -> None:
@@ -139,7 +144,7 @@ class Follower:
             self.read_soon(RETRY_S)
         except Exception:  # noqa: BLE001 - the read has no caller to raise to
             self._failed(Failure())
-        if self._changes - {self._own_write}:
+        if self._changes.difference(self._own_writes):
             self.read_soon()
         self.is_reading = False
         self._schedule()

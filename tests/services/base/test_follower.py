@@ -57,6 +57,20 @@ class FollowerTests(SynchronousTestCase):
         self.reads[1].callback(None)
         self.assertEqual(self.reads_after(1), 2)
 
+    def test_late_reports_of_own_writes_cause_no_read(self):
+        reports = []
+        self.patch(self.table, "watch", lambda row, callback: reports.append(callback))
+        self.follower.watch([b"b"])
+        for version in (1, 2):
+            self.follower.skip_own_write(b"b", version)
+        self.reads[0].callback(None)
+        self.reads_after(1)
+        reports[0](1)
+        reports[0](2)
+        self.assertEqual(self.reads_after(1), 1)
+        reports[0](3)
+        self.assertEqual(self.reads_after(1), 2)
+
     def test_only_a_temporary_error_repeats_the_read(self):
         self.reads[0].errback(Unavailable("down"))
         self.assertEqual([self.reads_after(RETRY_S / 2) for _ in range(2)], [1, 2])
