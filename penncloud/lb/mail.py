@@ -33,7 +33,7 @@ from zope.interface import implementer
 
 from penncloud.lb.rotation import MAX_OWN_CONNECTIONS, ServerRotation, endpoint_of
 from penncloud.platform.config import Lb
-from penncloud.platform.connections.connection_table import MAX_CONNECTIONS, ConnectionTable
+from penncloud.platform.connections.connection_table import ConnectionTable
 from penncloud.platform.connections.listening import listen
 from penncloud.platform.connections.proxy_protocol import ForwardedConnections, ProxyHeader
 from penncloud.platform.environment import Environment
@@ -65,7 +65,8 @@ class MailBalancer:
         self._machine = machine
         self.environment = environment
         self.connections: ConnectionTable[_Client] = ConnectionTable(
-            min(environment.max_clients // 2, MAX_CONNECTIONS), role.max_mail_connections_per_client
+            min(environment.max_clients // 2, environment.max_connections),
+            role.max_mail_connections_per_client,
         )
         report_connections(registry, "mail", self.connections.usage)
         report_connections(registry, "mail_per_address", self.connections.usage_per_client)

@@ -13,7 +13,7 @@ from penncloud.lb.proxy_site import ProxySite
 from penncloud.lb.rotation import Frontends
 from penncloud.lb.site import Balancer
 from penncloud.platform.config import Cluster, Lb
-from penncloud.platform.connections.connection_table import MAX_CONNECTIONS, ConnectionTable
+from penncloud.platform.connections.connection_table import ConnectionTable
 from penncloud.platform.environment import Environment
 from penncloud.platform.exposure import is_private
 from penncloud.platform.http.http_server import ClientChannel
@@ -40,7 +40,7 @@ class WebFront:
         self._cluster = cluster
         self._machine = machine = cluster.machine
         self.frontends = Frontends(environment.reactor, machine)
-        self.clients = ConnectionTable[ClientChannel](min(max_clients, MAX_CONNECTIONS))
+        self.clients = ConnectionTable[ClientChannel](min(max_clients, environment.max_connections))
         report_connections(registry, "web", self.clients.usage)
         report_connections(registry, "web_per_address", self.clients.usage_per_client)
         self.balancer = Balancer(self.frontends, registry, redirects=redirects)

@@ -73,6 +73,7 @@ class Environment:
     run_in_thread: RunInThread
     pid: int = Factory(os.getpid)
     max_clients: int = 1000  # client connections that the process has file descriptors for
+    max_connections: int = 4096  # client connections of one kind that it has memory for
     credentials: Credentials | None = None  # None: internal connections are not encrypted
     # For password hashes. Separate from `run_in_thread`, so that other work cannot delay logins.
     hash_in_thread: RunInThread = Factory(lambda self: self.run_in_thread, takes_self=True)

@@ -19,9 +19,10 @@ from twisted.internet.defer import Deferred, fail
 from twisted.python.threadpool import ThreadPool
 
 from penncloud.platform.allocator import keep_freed_memory
+from penncloud.platform.capacity import usable_cores, usable_memory_bytes
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.resources import raise_descriptor_limit
+from penncloud.platform.resources import connection_limit, raise_descriptor_limit
 from penncloud.platform.scheduling.long_work import IdleQueue
 from penncloud.platform.tls import Credentials
 
@@ -77,6 +78,7 @@ def real_environment(reactor: Any, credentials: Credentials | None = None) -> En
         run_in_thread=BoundedThreadPool(reactor),
         hash_in_thread=BoundedThreadPool(reactor),
         max_clients=raise_descriptor_limit(),
+        max_connections=connection_limit(usable_cores(), usable_memory_bytes()),
         credentials=credentials,
         give_way=IdleQueue(reactor).wait,
     )

@@ -17,6 +17,11 @@ _WORKER_BYTES: Final = 512 * 1024 * 1024
 _MAIN_PROCESS_BYTES: Final = 1024 * 1024 * 1024
 # More would only wait for that process, which has the store.
 MAX_AUTOMATIC_WORKERS: Final = 8
+# The range of `connection_limit`.
+LOWEST_CONNECTION_LIMIT: Final = 4096
+HIGHEST_CONNECTION_LIMIT: Final = 16_384
+# A connection for HTTP may hold about 50 KiB before its request is complete, which is a fifth of this.
+_MEMORY_PER_CONNECTION_BYTES: Final = 256 * 1024
 
 
 def static_dir() -> Path:
@@ -84,6 +89,14 @@ def single_worker_count(cores: int, memory_bytes: int) -> int:
     count = min(cores - 1, workers_that_fit(memory_bytes), MAX_AUTOMATIC_WORKERS)
     # One worker would gain little more than the connection to the store costs.
     return count if count > 1 else 0
+
+
+def connection_limit(cores: int, memory_bytes: int) -> int:
+    """Return for how many client connections of one kind, such as HTTP, a process has memory."""
+    # Every core but the first can have a worker, which has a limit of its own.
+    processes = max(1, cores - 1)
+    count = memory_bytes // processes // _MEMORY_PER_CONNECTION_BYTES
+    return min(max(count, LOWEST_CONNECTION_LIMIT), HIGHEST_CONNECTION_LIMIT)
 
 
 # Descriptors for files, and for connections inside the cluster.

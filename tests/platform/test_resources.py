@@ -10,11 +10,19 @@ from penncloud.platform.capacity import usable_cores
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.resources import (
     MAX_WORKERS,
+    connection_limit,
     raise_descriptor_limit,
     single_worker_count,
     static_dir,
     worker_count,
 )
+
+
+class ConnectionLimitTests(SynchronousTestCase):
+    def test_the_limit_follows_the_memory_of_each_process(self):
+        machines = {(1, 0.5): 4096, (2, 2): 8192, (2, 4): 16_384, (2, 64): 16_384, (5, 8): 8192}
+        for (cores, memory_gib), limit in machines.items():
+            self.assertEqual(connection_limit(cores, int(memory_gib * 2**30)), limit)
 
 
 class WorkerCountTests(SynchronousTestCase):

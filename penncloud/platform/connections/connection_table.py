@@ -4,17 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterator
 from ipaddress import IPv4Address, IPv6Address, ip_network
-from typing import Final, TypeVar
+from typing import TypeVar
 
 from attrs import define, field
 
 from penncloud.platform.addresses import NAT64
 
 C = TypeVar("C", bound=Hashable)
-
-# Connections of one kind in a process that has enough descriptors. One for HTTP may hold about 50 KiB before
-# its request is complete (headers and a small form), so this bounds memory as well.
-MAX_CONNECTIONS: Final = 4096
 
 
 def client_key(address: str) -> str:

@@ -20,9 +20,8 @@ from penncloud.platform.addresses import (
     is_loopback,
     normal_host,
 )
-from penncloud.platform.connections.connection_table import MAX_CONNECTIONS
 from penncloud.platform.connections.dual_stack import server_socket
-from penncloud.platform.connections.listening import port_of, send_without_delay
+from penncloud.platform.connections.listening import BACKLOG, port_of, send_without_delay
 from penncloud.platform.disks.plain_files import replace_file
 from penncloud.platform.scheduling.periodic import Periodic
 
@@ -98,5 +97,5 @@ class FloatingPorts:
             port.setsockopt(socket.IPPROTO_IP, _IP_FREEBIND, 1)
             send_without_delay(port)
             port.bind(where)
-            port.listen(MAX_CONNECTIONS)
+            port.listen(BACKLOG)
             return self._reactor.adoptStreamPort(port.fileno(), port.family, factory)

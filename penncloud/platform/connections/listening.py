@@ -5,7 +5,7 @@ from __future__ import annotations
 import errno
 import socket
 from collections.abc import Sequence
-from typing import Any, cast
+from typing import Any, Final, cast
 
 from twisted.internet import tcp
 from twisted.internet.address import IPv4Address, IPv6Address
@@ -15,11 +15,13 @@ from twisted.internet.interfaces import IListeningPort
 from twisted.internet.protocol import ServerFactory
 
 from penncloud.platform.addresses import ALL_ADDRESSES, require_loopback, url_host
-from penncloud.platform.connections.connection_table import MAX_CONNECTIONS
 from penncloud.platform.connections.dual_stack import DualStackPort, bindable_host, unmap_clients
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.tls import Roles, authenticated
+
+# Connections that wait to be accepted. After a restart, all clients come at once.
+BACKLOG: Final = 4096
 
 
 class PortTaken(ConfigurationError):
@@ -32,11 +34,11 @@ async def listen(reactor: Any, host: str, port: int, factory: Any) -> IListening
     listening: IListeningPort
     try:
         if host == ALL_ADDRESSES:
-            listening = DualStackPort(port, factory, MAX_CONNECTIONS, host, reactor)
+            listening = DualStackPort(port, factory, BACKLOG, host, reactor)
             listening.startListening()
         else:
             kind = TCP6ServerEndpoint if ":" in host else TCP4ServerEndpoint
-            endpoint = kind(reactor, port, interface=host, backlog=MAX_CONNECTIONS)
+            endpoint = kind(reactor, port, interface=host, backlog=BACKLOG)
             listening = await endpoint.listen(factory)
     except CannotListenError as error:
         reason = getattr(error.socketError, "strerror", None) or error.socketError
@@ -123,7 +125,7 @@ def set_refusing(port: Any, is_refusing: bool) -> None:
         port.stopReading()
         port.socket.shutdown(socket.SHUT_RD)
     else:
-        port.socket.listen(MAX_CONNECTIONS)
+        port.socket.listen(BACKLOG)
         port.startReading()
 
 

@@ -24,7 +24,7 @@ MAX_SCAN_BYTES: Final = 2 * 1024 * 1024
 # Rows of a STAMPS.
 MAX_STAMP_ROWS: Final = 256
 # Rows watched on a connection.
-MAX_WATCHES: Final = 10_000
+MAX_WATCHES: Final = 40_000
 # Text of an -ERR.
 MAX_TEXT_BYTES: Final = 1024
 # Id of TRAC.

@@ -16,7 +16,7 @@ from twisted.web.http import Request
 from twisted.web.http_headers import Headers
 
 from penncloud.platform.children.supervisor import GRACE_S
-from penncloud.platform.connections.connection_table import MAX_CONNECTIONS, ConnectionTable
+from penncloud.platform.connections.connection_table import ConnectionTable
 from penncloud.platform.environment import Environment
 from penncloud.platform.http.direct_http import Client, DirectFrontend, Forwarding
 from penncloud.platform.http.http_head import Head, field_name
@@ -126,7 +126,7 @@ class WebSite(ClientSite, DirectFrontend):
         super().__init__(
             application.router,
             reactor=environment.reactor,
-            connections=ConnectionTable(min(environment.max_clients, MAX_CONNECTIONS)),
+            connections=ConnectionTable(min(environment.max_clients, environment.max_connections)),
         )
         # Of clients without a load balancer, or of one that redirects.
         report_connections(registry, "web", self.connections.usage)

@@ -33,7 +33,6 @@ from penncloud.web.core.request import WebRequest
 from penncloud.web.core.websocket import TextSocket
 from penncloud.web.nextcloud._ocs import json_error
 
-MAX_SOCKETS: Final = 2000
 MAX_PER_ACCOUNT: Final = 64
 # Time to send the credentials, and lifetime of a token.
 LOGIN_S: Final = 15.0
@@ -65,7 +64,7 @@ class PushServer:
         self.cloud = cloud = context.cloud
         self.homes = HomeWatches(cloud.files)
         # An office has one address. Sockets without a login make room for new ones.
-        limit = min(MAX_SOCKETS, context.environment.max_clients // 2)
+        limit = min(context.environment.max_connections, context.environment.max_clients) // 2
         self.sockets: ConnectionTable[_PushSocket] = ConnectionTable(limit, limit)
         report_connections(context.registry, "sync_clients", self.sockets.usage)
         self._tokens = LoginTokens(cloud.authenticator, cloud.environment, "push")

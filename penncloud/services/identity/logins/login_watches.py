@@ -18,8 +18,8 @@ from twisted.logger import Logger
 from penncloud.services.identity.rows import USER_ROWS
 from penncloud.store.table import Subscription, Table, Unavailable
 
-# As many as a frontend has streams. It leaves most of `MAX_WATCHES` to mailboxes and topics.
-MAX_WATCHED_USERS: Final = 3000
+# It leaves most of `MAX_WATCHES` to mailboxes, files and topics.
+MAX_WATCHED_USERS: Final = 10_000
 
 _log = Logger()
 
