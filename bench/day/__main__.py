@@ -7,10 +7,10 @@
     python -m bench.day --keep DIR --up=--set=http.workers=2
 
 Each user has a mail client in IMAP IDLE and a sync client with notify_push, and every tenth one a browser
-with an offline copy. All are in one group, whose folder they sync. They use TLS, and have the same address,
-as in an office. docs/reference/benchmarks.md describes what they do.
+with an offline copy. All are in one group, whose folder they sync. They use TLS, and each 1,000 have the same
+address, as in an office. docs/reference/benchmarks.md describes what they do.
 
-The target is that 99% of all requests take less than 200 ms, that none fails, and that every change reaches
+The target is that 99% of all requests take less than 100 ms, that none fails, and that every change reaches
 its recipients within 30 s. Every response is checked. Without --search, the exit code is 1 if one is wrong
 or missing.
 """

@@ -50,8 +50,17 @@ def find(pattern: bytes, answer: bytes) -> bytes:
 # -- HTTP --------------------------------------------------------------------------------------------
 
 
+async def connect(port: int, address: str, tls: SSLContext | None = None) -> _Streams:
+    """Connect to the cloud from one of the loopback addresses."""
+    return await asyncio.open_connection(
+        HOST, port, limit=_LINE_BYTES, ssl=tls, local_addr=(address, 0)
+    )
+
+
 class HttpClient:
     """Keeps its connections open, and opens another one while they are busy."""
+
+    address = HOST  # from which it connects
 
     def __init__(
         self, port: int, headers: Mapping[str, str], tls: SSLContext | None = None
@@ -99,7 +108,7 @@ class HttpClient:
                 with suppress(ConnectionError, EOFError):
                     return (reader, writer), await _exchange((reader, writer), request)
             writer.close()
-        streams = await asyncio.open_connection(HOST, self._port, limit=_LINE_BYTES, ssl=self._tls)
+        streams = await connect(self._port, self.address, self._tls)
         return streams, await _exchange(streams, request)
 
     def close(self) -> None:
@@ -305,10 +314,17 @@ class MailProgram:
 
     @classmethod
     async def open(
-        cls, port: int, name: str, password: str, at_least: int, tls: SSLContext | None = None
+        cls,
+        port: int,
+        name: str,
+        password: str,
+        at_least: int,
+        tls: SSLContext | None = None,
+        *,
+        address: str = HOST,
     ) -> MailProgram:
         """Log in, open the inbox, and ask for changed flags. Raises ConnectionError after `BYE`."""
-        program = cls(await asyncio.open_connection(HOST, port, limit=_LINE_BYTES))
+        program = cls(await connect(port, address))
         try:
             find(rb"^\* OK", await program._line())
             if tls:

@@ -17,7 +17,7 @@ from typing import Final
 from wsproto import ConnectionType, WSConnection
 from wsproto.events import AcceptConnection, Event, Ping, Pong, Request, TextMessage
 
-from bench.day.clients import HOST, SyncClient, WrongAnswer, find
+from bench.day.clients import HOST, SyncClient, WrongAnswer, connect, find
 from bench.day.record import Timer
 
 TEAM: Final = "staff"
@@ -78,7 +78,7 @@ class DesktopClient(SyncClient):
     async def start(self, *, has_files: bool) -> PushSocket:
         """Connect and sync. With `has_files`, the device has the current files from an earlier run."""
         await self.connect()
-        socket = await PushSocket.open(self._port, *self._login, self._tls)
+        socket = await PushSocket.open(self._port, *self._login, self._tls, self.address)
         try:
             if has_files:
                 await self._learn_etags()
@@ -151,8 +151,10 @@ class PushSocket:
         self._ping_at: float | None = None
 
     @classmethod
-    async def open(cls, port: int, name: str, password: str, tls: SSLContext | None) -> PushSocket:
-        socket = cls(await asyncio.open_connection(HOST, port, ssl=tls))
+    async def open(
+        cls, port: int, name: str, password: str, tls: SSLContext | None, address: str = HOST
+    ) -> PushSocket:
+        socket = cls(await connect(port, address, tls))
         try:
             socket._send(Request(f"localhost:{port}", "/push/ws"))
             if not isinstance(answer := await socket._event(), AcceptConnection):

@@ -9,7 +9,7 @@ from typing import Final
 
 from attrs import Factory, define
 
-LIMIT_S: Final = 0.2
+LIMIT_S: Final = 0.1
 # Without this limit, a server could keep its requests fast by never notifying anybody.
 DELAY_LIMIT_S: Final = 30.0
 _SLOW_PERCENT: Final = 1

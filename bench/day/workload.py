@@ -37,6 +37,8 @@ _QUIET_S: Final = 0.5
 _SMALL: Final = 20
 # One of so many users has a browser open.
 _BROWSER_EVERY: Final = 10
+# So many users have the same address, as in an office.
+_PER_ADDRESS: Final = 1000
 # The share of the requests that is for the large mailbox or the large tree.
 _LARGE_SHARE: Final = 0.1
 # Sizes in bytes, each for the same share of the requests. A message has an attachment or HTML.
@@ -116,6 +118,8 @@ class Day:
             )
             for number in range(organisation.users)
         ]
+        for number, user in enumerate(self._accounts):
+            user.sync.address = user.browser.address = f"127.0.0.{1 + number // _PER_ADDRESS}"
         self._staff: list[_User] = []
         self._newcomers: asyncio.Queue[_User] = asyncio.Queue()
         self._large = {"mail": self._accounts[0], "files": self._accounts[1]}
@@ -332,7 +336,8 @@ class Day:
 
     async def _open_inbox(self, user: _User) -> MailProgram:
         port, tls = self._servers.imap_port, self._office.tls
-        return await MailProgram.open(port, user.name, history.APP_PASSWORD, user.messages, tls)
+        login = user.name, history.APP_PASSWORD
+        return await MailProgram.open(port, *login, user.messages, tls, address=user.sync.address)
 
     async def _wait_for_mail(self, program: MailProgram) -> None:
         fetched, seconds = program.messages, self._random.uniform(0, _RENEW_IDLE_S)

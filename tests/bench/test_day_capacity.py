@@ -35,15 +35,15 @@ class SearchTests(SynchronousTestCase):
 class TargetTests(SynchronousTestCase):
     def setUp(self):
         self.record = Record()
-        self.record.foreground["page"] += [0.199] * 99
+        self.record.foreground["page"] += [0.099] * 99
         self.record.background["listing"].append(5.0)
 
     def test_one_request_in_a_hundred_may_be_slow(self):
         self.assertTrue(self.record.meets_target)
-        self.assertEqual(percentile(self.record.requests, 99), 0.199)
-        self.record.background["listing"].append(0.2)
+        self.assertEqual(percentile(self.record.requests, 99), 0.099)
+        self.record.background["listing"].append(0.1)
         self.assertFalse(self.record.meets_target)
-        self.assertEqual(percentile(self.record.requests, 99), 0.2)
+        self.assertEqual(percentile(self.record.requests, 99), 0.1)
 
     def test_an_error_misses_the_target(self):
         self.record.errors["page"].append("503")
