@@ -64,6 +64,7 @@ from penncloud.services.files.tree.paths import UPLOAD
 from penncloud.services.files.tree.rows import FILE_ROWS, FILES
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.writing.locked_files import check_unlocked
+from penncloud.services.files.writing.script_values import before_replacing
 from penncloud.services.files.writing.space import Space, bytes_freed_by_replacing
 from penncloud.services.identity.quotas import QuotaExceeded, add_to_used
 from penncloud.services.identity.rows import is_guest
@@ -240,6 +241,8 @@ class Uploads:
 
         Raises NameTaken, Changed, NoSuchEntry, UploadExpired, QuotaExceeded.
         """
+        if (file.overwrite or file.replace is not None) and not file.is_typed:
+            await before_replacing(self._tree, file.folder_id, file.name)
         async with self._tree.storage.turns.hold(
             self._tree.user, file.folder_id, file.name
         ) as has_waited:
