@@ -67,6 +67,11 @@ class Presence:
         return {key: people.get(key) for key in old | people if old.get(key) != people.get(key)}
 
     @property
+    def own_part(self) -> float:
+        """The fraction of the people that this process serves."""
+        return len(self._own) / len(self.people) if self._own else 1.0
+
+    @property
     def due_s(self) -> float:
         """The reactor time at which this process next has to store its list of present editors."""
         has_moved = self.has_others and self._own != self._stored

@@ -2,7 +2,8 @@
 
 A room works in rounds, whose cost hardly depends on the number of people: it reads the updates of other
 processes, checks all rights, stores the waiting updates with one mutation, and sends everybody the same
-message. Whatever it stores or sends has arrived before the check.
+message. Whatever it stores or sends has arrived before the check. An update starts a round at once, within
+the limit of `round_budget`. Those that arrive during a round share the next one.
 
 During continuous typing, most rounds omit the read: the result of the mutation tells whether
 another process has appended. Usually none has, see `platform.http.websockets.affinity_key`.
@@ -18,6 +19,7 @@ from contextlib import suppress
 from typing import ClassVar, Final
 
 from twisted.internet.defer import Deferred
+from twisted.internet.task import deferLater
 from twisted.logger import Logger
 
 from penncloud.platform.errors import PennCloudError
@@ -35,6 +37,7 @@ from penncloud.services.files.documents.participants import Participant, Partici
 from penncloud.services.files.documents.presence import MAX_PROCESSES, PRESENT, Presence, Present
 from penncloud.services.files.documents.renewal import renew
 from penncloud.services.files.documents.replica import DocumentState, NoSuchDocument, Replica
+from penncloud.services.files.documents.round_budget import RoundBudget
 from penncloud.services.files.documents.rows import COMMENT_CHANGES, SAVING, Change
 from penncloud.services.files.documents.saving import Saver, SaveTimes
 from penncloud.services.files.documents.service import Documents
@@ -45,15 +48,8 @@ from penncloud.store.table import Conflict
 
 # The longest time from the beginning of a round to that of the next.
 QUIET_S: Final = 5.0
-# On average a keystroke waits half an interval, then for its round. Rounds are as rare as this sum allows.
-_DELAY_S: Final = 0.02
-ROUND_S: Final = 0.032
-_SHORTEST_ROUND_S: Final = 0.02
-# A round sends to each editor, and causes a round in each other process. So these make rounds rarer.
-_PER_EDITOR_S: Final = 0.0006
-_SPREAD_ROUND_S: Final = 0.04
-_SPREAD_CROWD: Final = 15
-_CROWD_ROUND_S: Final = 0.075
+# The delay of a round for what is not urgent, such as a cursor, or for another attempt.
+LATER_S: Final = 0.03
 # For this long after a read, a round with updates omits it. Only comments and others' cursors wait for it.
 READ_S: Final = 0.2
 _SENT_AT_ONCE: Final = 50
@@ -88,13 +84,9 @@ class BaseRoom(ABC):
         self._ended: Deferred[None] = Deferred()
         # After an error of the store, the editors reconnect.
         self._follower = Follower(
-            self._trees.table,
-            self._clock,
-            self._round,
-            ROUND_S,
-            temporary=(),
-            failed=self._ended.errback,
+            self._trees.table, self._clock, self._round, temporary=(), failed=self._ended.errback
         )
+        self._budget = RoundBudget(self._clock.seconds)
         self._groups = self._trees.storage.common.group_watches.watch_item(self._follower.read_soon)
         self._is_saved = False
         self._saving: Deferred[None] | None = None
@@ -105,6 +97,10 @@ class BaseRoom(ABC):
             self._follower.read_soon()
         elif not (self._follower.is_reading or self._ended.called):
             self._ended.callback(None)
+
+    def wake_later(self) -> None:
+        """Schedule an exchange that can wait a little for the round of the next update."""
+        self._follower.read_soon(LATER_S)
 
     async def run(self, closed: Callable[[], None]) -> None:
         """Serve the participants until none is left, call `closed`, and write the file."""
@@ -131,13 +127,23 @@ class BaseRoom(ABC):
         for each in self.participants:
             each.connection.end(reason)
 
-    def _interval_s(self, duration_s: float) -> float:
-        people, own = len(self._presence.people), max(1, len(self.participants))
-        shortest_s = min(max(2 * (_DELAY_S - duration_s), _SHORTEST_ROUND_S), ROUND_S)
-        if self._presence.has_others:
-            # The processes of a crowd share the rounds, so one editor elsewhere hardly slows the rest.
-            shortest_s = _SPREAD_ROUND_S * (people / own if people >= _SPREAD_CROWD else 1)
-        return min(max(shortest_s, own * _PER_EDITOR_S), _CROWD_ROUND_S)
+    def _begin_round(self, owner: str) -> None:
+        self._budget.begin()
+        self._follower.read_soon(QUIET_S)
+        self._follower.watch((self._row.name, *watched_rows(self._trees, owner)))
+
+    async def _flush(self) -> None:
+        """Let the reactor send the round's messages before anything else is done, and within the budget."""
+        await deferLater(self._clock, 0)
+
+    async def _end_round(self, head_version: int) -> None:
+        self.participants.recheck(self.wake)
+        if self._presence.due_s <= self._clock.seconds():
+            with self._budget.free():
+                await self._presence.store(head_version)
+        self._follower.interval_s = self._budget.end(self._presence.own_part)
+        due_s = min(self._presence.due_s, self._save_times.due_s)
+        self._follower.read_soon(max(LATER_S, due_s - self._clock.seconds()))
 
     @abstractmethod
     async def _round(self) -> None:
@@ -186,7 +192,7 @@ class Room(BaseRoom):
             self._loaded = None
             for each in self.participants:
                 each.hello = each.hello or self._sent
-            self._follower.read_soon(ROUND_S)
+            self._follower.read_soon(LATER_S)
         if not self.participants:
             self._ended.callback(None)
 
@@ -202,20 +208,14 @@ class Room(BaseRoom):
 
         Raises Conflict or TextSpoiled if the replica has become unusable.
         """
-        follower, began_s = self._follower, self._clock.seconds()
-        follower.read_soon(QUIET_S)
-        follower.watch((self._row.name, *watched_rows(self._trees, replica.head.owner)))
+        self._begin_round(replica.head.owner)
         etag = await self._exchange(replica, late_edits)
-        follower.skip_own_write(self._row.name, replica.appended_version)
+        await self._flush()
         self._is_saved = replica.is_saved
         self._save_if_due(replica, etag)
-        self.participants.recheck(self.wake)
-        if self._presence.due_s <= self._clock.seconds():
-            await self._presence.store(replica.head_version)
-        follower.interval_s = self._interval_s(self._clock.seconds() - began_s)
-        has_updates = not replica.is_full and any(each.update for each in self.participants)
-        due_s = min(self._presence.due_s, self._save_times.due_s)
-        follower.read_soon(0.0 if has_updates else due_s - self._clock.seconds())
+        await self._end_round(replica.head_version)
+        if not replica.is_full and any(each.update for each in self.participants):
+            self.wake_later()  # Their senders have used up their time.
 
     async def _exchange(self, replica: Replica, late_edits: LateEdits) -> str:
         """Store the waiting updates, and send the new ones to the editors. Return the ETag of the file."""
@@ -279,7 +279,9 @@ class Room(BaseRoom):
 
     async def _append(self, replica: Replica, batch: dict[Participant, Change]) -> None:
         if batch:
-            await replica.append(list(batch.values()))
+            with self._budget.free():
+                await replica.append(list(batch.values()))
+            self._follower.skip_own_write(self._row.name, replica.appended_version)
         while batch:
             answer(batch.popitem()[0], _CONFIRMED)
 

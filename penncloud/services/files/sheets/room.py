@@ -25,11 +25,10 @@ from penncloud.services.base.records import Identity
 from penncloud.services.base.rights import Edit
 from penncloud.services.files.contents.text_formats import NotEditable
 from penncloud.services.files.documents import messages
-from penncloud.services.files.documents.access import watched_rows
 from penncloud.services.files.documents.messages import Message, Person, Update, encode
 from penncloud.services.files.documents.participants import Participant, Participants, TimeShares
 from penncloud.services.files.documents.presence import MAX_PROCESSES
-from penncloud.services.files.documents.room import QUIET_S, BaseRoom, answer, send_status
+from penncloud.services.files.documents.room import BaseRoom, answer, send_status
 from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.sheets.changes import (
     BadChange,
@@ -104,25 +103,17 @@ class SheetRoom(BaseRoom):
                 await self._serve(self._log)
         except Conflict:
             self._log = None
-            self._follower.read_soon()
+            self.wake_later()
         if not self.participants:
             self._ended.callback(None)
 
     async def _serve(self, log: Log) -> None:
-        follower, began_s = self._follower, self._clock.seconds()
-        follower.read_soon(QUIET_S)
-        follower.watch((self._row.name, *watched_rows(self._trees, log.address.owner)))
+        self._begin_round(log.address.owner)
         etag = await self._exchange(log)
-        follower.skip_own_write(self._row.name, log.appended_version)
+        await self._flush()
         self._is_saved = log.is_saved
         self._save_if_due(log, etag)
-        self.participants.recheck(self.wake)
-        if self._presence.due_s <= self._clock.seconds():
-            await self._presence.store(log.document_version)
-        follower.interval_s = self._interval_s(self._clock.seconds() - began_s)
-        follower.read_soon(
-            min(self._presence.due_s, self._save_times.due_s) - self._clock.seconds()
-        )
+        await self._end_round(log.document_version)
 
     async def _exchange(self, log: Log) -> str:
         """Store and send the changes that arrived before the rights check. Return the file's ETag."""
@@ -145,7 +136,7 @@ class SheetRoom(BaseRoom):
             answers = await self._store(log, {x: waiting[x] for x in tips if x in waiting})
             await jobs.report_change(SHEET_SAVING, self._id)  # A run may have begun meanwhile.
             if len(answers) < len(waiting):
-                self._follower.read_soon()
+                self.wake_later()
         people = self._presence.update({x.key: x.person for x in tips}, loaded.page(SHEET_PRESENT))
         await self._send(log, tips, older, people)
         for each, message in answers.items():
@@ -184,7 +175,9 @@ class SheetRoom(BaseRoom):
                         answers[sender] = messages.Refused(reason)
         try:
             if batch:
-                await log.append(batch)
+                with self._budget.free():
+                    await log.append(batch)
+                self._follower.skip_own_write(self._row.name, log.appended_version)
         except Conflict:
             return {}
         return answers

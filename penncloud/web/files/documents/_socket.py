@@ -128,8 +128,10 @@ class _EditorSocket(TextSocket):
                     room.request_renewal()
             case _:
                 self.end(tr("the server does not understand this editor; reload the page"))
-        if room:
+        if room and isinstance(message, messages.Update):
             room.wake()
+        elif room:
+            room.wake_later()
 
     def overflowed(self) -> None:
         self.end(tr("this editor has sent too much at once"))

@@ -89,7 +89,9 @@ class TogetherTests(DocumentCase):
 
     def test_second_update_before_the_answer_ends_the_connection(self):
         bob = self.editor("bob")
-        for _ in range(3):
+        slow = self.table.before(WRITES, lambda _: deferLater(self.servers.clock, 0.1))
+        self.addCleanup(slow.stop)
+        for _ in range(2):
             bob.send("update", generation=bob.generation, update="AAA=")
         self.assertIn("does not understand", "".join(bob.socket.texts(0)))
 

@@ -9,6 +9,7 @@ from twisted.internet.task import deferLater
 
 from penncloud.services.files.documents import shared_text
 from penncloud.services.files.documents.participants import RECHECK_S
+from penncloud.services.files.documents.round_budget import SHARE
 from penncloud.services.files.documents.rows import COMMENT_CHANGES
 from penncloud.services.files.documents.saving import INTERVAL_S
 from penncloud.services.files.documents.shared_text import SharedText, TextSpoiled
@@ -17,6 +18,10 @@ from penncloud.services.files.home.notes import MAX_NOTE_BYTES
 from tests.harness.fuzzing.shared_texts import insertion, update
 from tests.harness.memory_table import READS, WRITES
 from tests.web.files.documents.case import DocumentCase
+
+
+def of_document(requests):
+    return sum(each.row.startswith(b"document/") for each in requests)
 
 
 class RoomTests(DocumentCase):
@@ -39,18 +44,6 @@ class RoomTests(DocumentCase):
                 self.put(b"put\n" + self.content())
             self.wait(0.5)
         self.assertIn(b"x", self.content())
-
-    def test_crowd_at_several_processes_has_fewer_rounds(self):
-        ann, counts = self.editor("ann"), []
-        for others in (1, 14):
-            for _ in range(others):
-                self.editor("bob", frontend=1)
-            reads = self.table.record(READS)
-            for number in range(10):
-                ann.send("cursor", cursor=str(number))
-                self.wait(0.05)
-            counts.append(sum(x.row.startswith(b"document/") for x in reads))
-        self.assertLess(counts[1], 0.8 * counts[0])
 
     def test_too_long_edit_does_not_send_the_whole_text_to_the_others(self):
         ann, bob = self.editor("ann"), self.editor("bob")
@@ -104,7 +97,7 @@ class FastTypingTests(DocumentCase):
         """Press a key every 7 ms. Return the milliseconds until the first editor has each."""
         reader, *writers = editors
         before, arrivals_ms = reader.text.count("x"), []
-        for now_ms in range(7 * keys + 60):
+        for now_ms in range(7 * keys + 200):
             if now_ms % 7 == 0 and now_ms < 7 * keys:
                 writer = writers[now_ms // 7 % len(writers)]
                 writer.type("x")
@@ -115,16 +108,56 @@ class FastTypingTests(DocumentCase):
         self.assertEqual(len(arrivals_ms), keys)
         return [each - 7 * number for number, each in enumerate(arrivals_ms)]
 
-    def test_keys_of_a_crowd_share_writes_need_few_reads_and_arrive_soon(self):
+    def delay(self, kinds, seconds):
+        return self.table.before(kinds, lambda _: deferLater(self.servers.clock, seconds))
+
+    def test_key_waits_only_for_its_write(self):
         editors = [self.editor("bob") for _ in range(16)]
-        for write_s, max_writes in (0.004, 17), (0.012, 25):
-            self.wait()
-            slow = self.table.before(WRITES, lambda _, s=write_s: deferLater(self.servers.clock, s))
-            reads, writes = self.table.record(READS), self.table.record(WRITES)
-            self.assertLessEqual(median(self.type_in_turn(editors, 58)), 30)
-            slow.stop()
-            self.assertLessEqual(sum(x.row.startswith(b"document/") for x in writes), max_writes)
-            self.assertLessEqual(sum(x.row.startswith(b"document/") for x in reads), 9)
+        self.delay(WRITES, 0.004)
+        reads = self.table.record(READS)
+        self.assertLessEqual(median(self.type_in_turn(editors, 58)), 5)
+        self.assertLessEqual(of_document(reads), 4)
+        self.wait()
+
+    def test_keys_that_arrive_during_a_write_share_the_next(self):
+        editors = [self.editor("bob") for _ in range(16)]
+        self.delay(WRITES, 0.015)
+        reads, writes = self.table.record(READS), self.table.record(WRITES)
+        self.assertLessEqual(median(self.type_in_turn(editors, 58)), 24)
+        self.assertLessEqual(of_document(writes), 29)
+        self.assertLessEqual(of_document(reads), 4)
+        self.wait()
+
+    def count_rounds_that_take(self, seconds, editors):
+        """Return how many rounds store 140 keys, which take about a second."""
+        slow, writes = self.delay(["stamps"], seconds), self.table.record(WRITES)
+        self.type_in_turn(editors, 140)
+        slow.stop()
+        self.settle()
+        return sum(len(x.operations) == 3 for x in writes if x.row.startswith(b"document/"))
+
+    def test_costly_rounds_are_rarer(self):
+        editors = [self.editor("bob") for _ in range(16)]
+        self.assertGreaterEqual(self.count_rounds_that_take(0.001, editors), 140)
+        self.assertLessEqual(self.count_rounds_that_take(0.005, editors), 1.2 * SHARE / 0.005)
+
+    def test_crowd_at_several_processes_has_fewer_rounds(self):
+        editors, counts = [self.editor("bob") for _ in range(14)], []
+        for others in (1, 27):
+            for _ in range(others):
+                self.editor("ann", frontend=1)
+            counts.append(self.count_rounds_that_take(0.002, editors))
+        self.assertLess(counts[1], 0.5 * counts[0])
+
+    def test_moves_of_a_cursor_share_rounds(self):
+        ann, bob = self.editor("ann"), self.editor("bob")
+        rounds = self.table.record(["stamps"])
+        for number in range(100):
+            ann.send("cursor", cursor=str(number))
+            self.servers.clock.advance(0.001)
+        self.wait()
+        self.assertLessEqual(len(rounds), 5)
+        self.assertIn("99", [each.get("cursor") for each in bob.people.values()])
 
     def test_change_beside_the_last_key_is_read_afterwards(self):
         ann = self.editor("ann")
@@ -185,6 +218,10 @@ class SlowUpdateTests(DocumentCase):
         self.wait(1)
         self.assertEqual(bob.refusals, ["this change is too large"])
         self.assertEqual((len(ann.unconfirmed), len(other.unconfirmed)), (0, 1))
+        rounds = self.table.record(["stamps"])
+        for _ in range(100):
+            self.servers.clock.advance(0.001)
+        self.assertLess(len(rounds), 10)
         self.wait(5)
         self.assertEqual(other.unconfirmed, [])
 
