@@ -171,10 +171,10 @@ def _picture(kind, data):
 
 
 class Servers:
-    def __init__(self, snapshot: Snapshot) -> None:
+    def __init__(self, snapshot: Snapshot, make_table=_CopyingTable) -> None:
         self.clock = ReactorWithLookups()
         self.clock.advance(snapshot.time_s)
-        self.table = _CopyingTable(snapshot)
+        self.table = make_table(snapshot)
         # With the same seed, the ids of the snapshot would be chosen again.
         self.clock_error_s = 0
         self._generation, self._seeds = snapshot.generation + 1, Counter()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections import defaultdict
+from copy import copy, deepcopy
 from io import BytesIO
 from itertools import count
 from string import Template
@@ -70,12 +71,27 @@ class World:
         self.earlier = self.servers.snapshot()
         self.end_rights(self.servers, crashes=True)
         if is_settled:
-            self.servers.clock.advance(_JOB_DELAY_S)
-            self.servers.run_jobs()
-            self._use_credentials(ended=(DEMOTED, DISABLED))
+            self.settle()
+        self.take_present()
+
+    def settle(self) -> None:
+        """Do the work that earlier requests have left."""
+        self.servers.clock.advance(_JOB_DELAY_S)
+        self.servers.run_jobs()
+        self._use_credentials(ended=(DEMOTED, DISABLED))
+
+    def take_present(self) -> None:
+        """Let the rows begin with the cells and the time that the servers have now."""
         self.present = self.servers.snapshot()
         app = TOTP("A" * 32)
         self.define(None, app_secret=app.secret, code=app.at(self.servers.cloud.environment.now()))
+
+    def on(self, servers: Servers) -> World:
+        """Return a copy that uses other servers, and whose values can be changed on their own."""
+        other = copy(self)
+        other.servers, other._logins = servers, deepcopy(self._logins)
+        other._values = defaultdict(dict, {key: dict(x) for key, x in self._values.items()})
+        return other
 
     def define(self, thing: Thing | None, user: str = "", /, **values) -> None:
         """Give `$name` a value in the rows of a thing or of all, for one user or for all."""
@@ -97,6 +113,10 @@ class World:
 
     def make(self, thing: Thing, request: str, headers=None) -> Answer:
         return self.send(thing.holder, request, thing, headers)
+
+    def visit(self, request: str, thing: Thing) -> Answer:
+        """Send a request that has to succeed without an account."""
+        return _require(self.servers, self._visitor, self.fill(request, thing, ANONYMOUS))
 
     def count_from(self, number: int) -> None:
         """Choose the next value of `$fresh`."""

@@ -22,7 +22,7 @@ OWN = Thing("booking_page", OWNER, {READ: {OWNER}, MANAGE: {OWNER}})
 GROUP = Thing("group_booking_page", MANAGER, {READ: MANAGERS, MANAGE: MANAGERS})
 
 API = "/api/v1/booking-pages"
-_START_S = 1_700_103_600  # 03:00 UTC, two days after that of the world
+START_S = 1_700_103_600  # 03:00 UTC, two days after that of the world
 _SECRET = "b" * 32
 _FORM = (
     "title=New&time_zone=UTC&hours-0=03-04&duration_minutes=30&horizon_days=9&calendar=$calendar"
@@ -43,15 +43,20 @@ def build(world):
         world.make(thing, f"DELETE {API}/{page['key']}/link")
         linked = world.make(thing, f"POST {API} {_settings('Hours')}").json
         world.define(thing, key=page["key"], linked=linked["key"], public=linked["path"])
+    add_request(world, _SECRET, START_S, "eve@example.org")
+
+
+def add_request(world, secret, start_s, address):
+    """Add a visitor's wish for a time on the owner's page, which the mailed `secret` confirms."""
     request = BookingRequest(
-        secret=linked["path"][-32:],
-        start_s=_START_S,
+        secret=world.fill("$public", OWN, OWNER)[-32:],
+        start_s=start_s,
         name="Eve",
-        address="eve@example.org",
+        address=address,
         time_zone="UTC",
-        expires_s=_START_S,
+        expires_s=start_s,
     )
-    column = REQUESTS[hashlib.sha256(_SECRET.encode()).hexdigest()[:32]]
+    column = REQUESTS[hashlib.sha256(secret.encode()).hexdigest()[:32]]
     world.servers.wait(
         OWNER_ROWS.open(world.servers.cloud.table, world.key(OWNER)).put(column, request)
     )
@@ -72,8 +77,8 @@ ROWS = [
 ]
 VISITS = [
     does(f"GET ($public|/book/owner/booking/{_SECRET})", ANYBODY),
-    changes(f"POST $public start={_START_S}&name=Eve&address=eve@example.org", VISITORS),
-    changes(f"POST /book/owner/booking/{_SECRET} start={_START_S}", VISITORS),
+    changes(f"POST $public start={START_S}&name=Eve&address=eve@example.org", VISITORS),
+    changes(f"POST /book/owner/booking/{_SECRET} start={START_S}", VISITORS),
 ]
 
 SECTIONS = [

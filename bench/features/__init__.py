@@ -1,0 +1,1 @@
+"""Times every operation of the cloud at two sizes. See docs/developing/timing.md."""

@@ -1,0 +1,73 @@
+"""Times every operation of the cloud at the usual size, and at ten times that in one dimension at a time.
+
+    python -m bench.features                       # everything
+    python -m bench.features --keep /tmp/sizes --only '^files: GET /file/recent' --dimension groups --show
+
+Times are the CPU time of one process that has the servers, a simple client, and the store in memory. They
+leave out the store's own work, sockets, TLS, the real hashing of passwords, and waiting. So a round trip
+looks almost free: read the counts beside the time. docs/developing/timing.md explains the tables.
+
+The exit code is 1 if an operation has no row, or if a row does not succeed.
+"""
+
+from __future__ import annotations
+
+import argparse
+import re
+import sys
+from pathlib import Path
+
+from tqdm import tqdm
+
+from bench.features import cases, report, sizes
+from bench.features.growers import DIMENSIONS
+from bench.features.measuring import Bench
+
+
+def _arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    add = parser.add_argument
+    add("--only", metavar="REGEX", default="", help="time the rows whose name contains a match")
+    add("--dimension", action="append", choices=DIMENSIONS, help="can be repeated; default: all")
+    add("--seed", type=int, default=1, help="chooses the sizes and the contents")
+    add("--keep", metavar="DIRECTORY", type=Path, help="save the built clouds, or reuse them")
+    add("--samples", type=int, default=2, help="of each time")
+    add("--top", type=int, default=30, help="rows in each table, besides the marked ones")
+    add("--processes", type=int, default=1)
+    add("--show", action="store_true", help="print reads and calls; this inflates the times")
+    add("--list", action="store_true", help="only print the names of the rows")
+    return parser.parse_args()
+
+
+def main() -> int:
+    arguments = _arguments()
+    chosen = [each for each in cases.requests() if re.search(arguments.only, each.name)]
+    if not chosen:
+        raise SystemExit("No row matches. --list prints their names.")
+    if arguments.list:
+        print(*(each.name for each in chosen), sep="\n")
+        return 0
+    worlds = sizes.build(arguments.dimension or DIMENSIONS, arguments.seed, arguments.keep)
+    bench = Bench(worlds, arguments.samples, is_detailed=arguments.show)
+    measured = bench.results(chosen, arguments.processes)
+    results = list(tqdm(measured, total=len(chosen), disable=None, leave=False))
+    if arguments.show:
+        for each in results:
+            report.print_details(each)
+    ranked = report.worst(results)
+    marked = [each for each in ranked if each.is_marked]
+    names = {each.name for each in marked}
+    print(f"\n{len(names)} of {len(results)} rows grow too fast. The worst growth:\n")
+    report.print_growth(ranked[: len(marked) + arguments.top])
+    print("\nThe slowest rows at the usual size:\n")
+    report.print_slowest(results, arguments.top)
+    failures = [(each.name, *failure) for each in results for failure in each.failures.items()]
+    for name, size, cause in failures:
+        print(f"FAILED {name}, {size}: {cause}")
+    return 1 if failures else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
