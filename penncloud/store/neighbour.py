@@ -15,6 +15,7 @@ from penncloud.store.wire.messages import (
     Changed,
     Get,
     Mutation,
+    Put,
     Read,
     Reply,
     RequestId,
@@ -47,6 +48,14 @@ class StorageNeighbour(ABC):
 
     @abstractmethod
     def mutate(self, mutation: Mutation, request_id: RequestId) -> Reply | Deferred[Reply]: ...
+
+    @abstractmethod
+    def is_only_here(self, row: bytes) -> bool:
+        """Return whether this server has the only copy of a row, which `write_jointly` needs."""
+
+    @abstractmethod
+    def write_jointly(self, new: Put, mutation: Mutation) -> Deferred[Reply]:
+        """Execute a mutation and create a cell of another row atomically, see `server.joint_writes`."""
 
     @abstractmethod
     def watcher(

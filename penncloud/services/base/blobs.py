@@ -26,7 +26,8 @@ A joined blob consists of other blobs, its parts, which are not copied. Its own 
 parts, as JSON. When it is deleted, its parts are too.
 
 An inline blob is small, and its content is the column `content/ID` of its owner. The mutation that stores the
-reference also stores the content, so no pending/ID is needed.
+reference also stores the content, so no pending/ID is needed. The same holds for a single chunk that the
+store can write together with that mutation, see `HeldBlobWriter`.
 """
 
 from __future__ import annotations
@@ -62,10 +63,13 @@ from penncloud.services.base.records import (
     json_of,
 )
 from penncloud.store.damage import DAMAGED
+from penncloud.store.joint_writer import JointWriter, Put
 from penncloud.store.table import (
     BLOB_COLUMN,
     BLOB_ROWS,
     Conflict,
+    LimitExceeded,
+    MutationResult,
     PutCell,
     StorageFailed,
     SubOperation,
@@ -76,10 +80,10 @@ from penncloud.store.wire.limits import MAX_MUTATIONS
 CHUNK_BYTES: Final = 1024 * 1024
 # Maximum size of an inline blob. Larger ones are not, because a row is never divided between servers.
 INLINE_BYTES: Final = 4 * 1024
-# Chunks that a writer holds in memory, and chunks that are written at a time by all writers together. More
-# are no faster, and storage servers refuse them.
-_CHUNKS_PER_WRITER: Final = 4
-_CONCURRENT_WRITES: Final = 8
+# Chunks that are written at a time by one writer, and by all writers together. A disk stores four of them
+# while the next four arrive. More are no faster, and storage servers refuse them.
+_CHUNKS_PER_WRITER: Final = 8
+_CONCURRENT_WRITES: Final = 10
 # Smaller pieces of a chunk are joined at once, because each piece needs additional memory.
 _MIN_PIECE_BYTES: Final = 4096
 # A writer keeps a content up to this size, so that `is_equal` need not read it back.
@@ -438,7 +442,7 @@ class BlobWriter:
         It is read, because a restore or the deletion of the owner can have removed it. A crash would then
         leave chunks that no collector finds.
 
-        The reservation is the pending record of `Blobs.reserving`. It is old if it is due for renewal.
+        The reservation is the pending record of `Blobs.publish`. It is old if it is due for renewal.
         """
         pending = await self._owner.read(_PENDING[self.id])
         if pending.value is None or self._now() - pending.value.touched > RENEW_S:
@@ -456,12 +460,83 @@ class BlobWriter:
             chunk = min(chunk, compressor.compress(chunk), key=len)
         self._chunks += 1
         self._buffer = _Pieces()
-        await self._writes.start(self._put, row, chunk)
+        # Waiting for the slot here keeps many writers from holding several chunks each.
+        await self._slots.acquire()
+        try:
+            await self._writes.start(self._put, row, chunk)
+        except BaseException:
+            self._slots.release()
+            raise
 
     async def _put(self, row: bytes, chunk: bytes) -> None:
-        async with self._slots:
-            if self._writes.failure is None:
-                await self._table.put(row, BLOB_COLUMN, chunk)
+        try:
+            await self._table.put(row, BLOB_COLUMN, chunk)
+        finally:
+            self._slots.release()
+
+
+class HeldBlobWriter(BlobWriter):
+    """A fast path that holds less than a chunk in memory, and writes it jointly with its reference.
+
+    Until then, nobody can read the blob, and only `Blobs.publish` can publish it. If the content grows
+    larger, or the store refuses, this is an ordinary writer from then on.
+
+    It saves a file two of its three writes, or one of two in a series of uploads.
+    """
+
+    # The blob may have been published. Another attempt could then make garbage of its chunk.
+    _is_spent = False
+
+    @property
+    def is_held(self) -> bool:
+        """Whether nothing has been written to the store."""
+        return not self._pending_version
+
+    async def finish(self) -> BlobRef:
+        if self._ref is None and self.is_held and self.size:
+            self._writes.check()
+            self.content = self._buffer.join()
+            self._ref = BlobRef(self.id, self.size, CHUNK_BYTES)
+        elif self._ref is None and self.is_held:
+            await self.renew()
+        return await super().finish()
+
+    async def join(self, parts: Sequence[BlobRef]) -> BlobRef:
+        await self.renew()
+        return await super().join(parts)
+
+    def publish_operations(self) -> list[SubOperation]:
+        return [] if self.is_held else super().publish_operations()
+
+    async def check_not_expired(self) -> None:
+        if self._is_spent:
+            raise UploadExpired
+        if not self.is_held:
+            await super().check_not_expired()
+
+    async def abort(self) -> bool:
+        if not self.is_held:
+            return await super().abort()
+        self._buffer, self._is_spent = _Pieces(), True
+        return True
+
+    async def publish(self, operations: Sequence[SubOperation]) -> MutationResult:
+        """Write the held content, and execute the mutation that refers to it."""
+        if self._is_spent:
+            raise Conflict(0, None)
+        assert self.content
+        assert isinstance(self._table, JointWriter)
+        chunk = Put(_chunk_row(self.id, 0), BLOB_COLUMN, self.content)
+        self._is_spent = True
+        try:
+            if result := await self._table.write_jointly(chunk, self._owner.name, operations):
+                return result
+        except Conflict, LimitExceeded:
+            self._is_spent = False
+            raise
+        self._is_spent, self._ref = False, None
+        await super().finish()
+        return await self._owner.mutate([*operations, *self.publish_operations()])
 
 
 class Blobs:
@@ -505,25 +580,36 @@ class Blobs:
         await writer.renew()
         return writer
 
-    @contextlib.contextmanager
-    def reserving(
-        self, owner: Row, published: BlobRef, operations: list[SubOperation]
-    ) -> Iterator[list[SubOperation]]:
-        """Wrap the write that commits a blob, and let it also reserve an id for the owner's next blob.
-
-        During a series of uploads, an operation is added that reserves the next blob id. That saves the
-        next `create` a write, see `blob_reservations`.
-
-        The caller executes the yielded operations, which include `operations`, inside the `with` block.
-        """
-        is_inline = bool(published.row)
-        has_room = len(operations) < MAX_MUTATIONS
-        if is_inline or not has_room or not self._reservations.count_blob(owner.name):
-            yield operations
-            return
+    def create_held(self, owner: Row, size_bytes: int) -> HeldBlobWriter | None:
+        """Return a `HeldBlobWriter` for a content of this expected size, or None if it would not help."""
+        table = self._table
+        is_small = 0 < size_bytes < CHUNK_BYTES
+        if not (
+            is_small and isinstance(table, JointWriter) and table.may_write_jointly(owner.name)
+        ):
+            return None
         blob_id = self._entropy(16).hex()
-        yield [*operations, _PENDING[blob_id].put(_Pending(self._now(), _RESERVED_CHUNKS))]
+        return HeldBlobWriter(self._direct(owner), self._slots, blob_id, self._now, compress=False)
+
+    async def publish(
+        self, owner: Row, blob: NewBlob, operations: Sequence[SubOperation]
+    ) -> MutationResult:
+        """Execute the mutation that stores the reference to a blob. It includes `publish_operations`.
+
+        During a series of uploads, it also reserves an id for the owner's next blob. That saves the next
+        `create` a write, see `blob_reservations`.
+        """
+        if isinstance(blob, HeldBlobWriter) and blob.is_held:
+            return await blob.publish(operations)
+        owner, has_room = self._direct(owner), len(operations) < MAX_MUTATIONS
+        is_inline = isinstance(blob, InlineBlob)
+        if is_inline or not has_room or not self._reservations.count_blob(owner.name):
+            return await owner.mutate(operations)
+        blob_id = self._entropy(16).hex()
+        reservation = _PENDING[blob_id].put(_Pending(self._now(), _RESERVED_CHUNKS))
+        result = await owner.mutate([*operations, reservation])
         self._reservations.add(owner.name, blob_id)
+        return result
 
     def create_inline(self, owner: Row, content: bytes) -> InlineBlob:
         """Return a new blob with up to `INLINE_BYTES`. `owner` is the row that will refer to it."""

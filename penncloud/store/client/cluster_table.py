@@ -36,20 +36,25 @@ from penncloud.store.client.damage import list_damage
 from penncloud.store.client.locator import TabletLocator
 from penncloud.store.client.mutations import MutationMethods
 from penncloud.store.client.reads import ReadMethods
-from penncloud.store.client.replies import expect_page, unexpected
+from penncloud.store.client.replies import expect_ok, expect_page, unexpected
 from penncloud.store.client.request_ids import SessionPool
 from penncloud.store.client.watches import Watches
 from penncloud.store.damage import NO_COPY, Damage, DamagedCell
+from penncloud.store.joint_writer import JointWriter
 from penncloud.store.neighbour import StorageNeighbour
 from penncloud.store.placement.tablets import TabletMap
 from penncloud.store.table import (
     BLOB_ROWS,
     PAGE_CELLS,
     Cell,
+    MutationResult,
     Page,
+    PutCell,
+    SubOperation,
     Subscription,
     Unavailable,
     check_cell_name,
+    check_mutation,
     check_scan,
 )
 from penncloud.store.wire.limits import MAX_HEADER_BYTES, MAX_STAMP_ROWS
@@ -62,8 +67,10 @@ from penncloud.store.wire.messages import (
     GetMany,
     Missing,
     Moved,
+    Mutate,
     Mutation,
     Ok,
+    Put,
     Read,
     Reply,
     RequestId,
@@ -96,7 +103,7 @@ class _Attempt:
     """A request that is waiting for its reply. `target` is its row, or the id of its tablet."""
 
     target: bytes | int
-    address: str
+    address: str  # empty if it cannot be sent again
     started_at: float
     deadline: float
     reply: Deferred[Reply]
@@ -108,7 +115,7 @@ class _Attempt:
         self.reply.cancel()
 
 
-class ClusterTable(ReadMethods, MutationMethods):
+class ClusterTable(ReadMethods, MutationMethods, JointWriter):
     """Implements `table.Table`. One instance per process is enough."""
 
     def __init__(self, environment: Environment, cluster: Cluster) -> None:
@@ -243,6 +250,39 @@ class ClusterTable(ReadMethods, MutationMethods):
         coordinators = self._locator.coordinators
         return await list_damage(self._environment, self._cluster, coordinators, after)
 
+    # -- JointWriter -----------------------------------------------------------------------------
+
+    def may_write_jointly(self, row: bytes) -> bool:
+        return self._sole_holder(row) is not None
+
+    async def write_jointly(
+        self, new: Put, row: bytes, operations: Sequence[SubOperation]
+    ) -> MutationResult | None:
+        check_mutation(new.row, (PutCell(new.col, new.value),))
+        check_mutation(row, operations)
+        if (server := self._sole_holder(row)) is None:
+            return None
+        now = self._reactor.seconds()
+        sent = server.write_jointly(new, Mutate(row, tuple(operations)))
+        try:
+            reply = await self._wait_for(_Attempt(row, "", now, now + DEFAULT_DEADLINE_S, sent))
+        except DeferredTimeout as error:
+            raise Unavailable(f"no reply within {DEFAULT_DEADLINE_S:g} s") from error
+        if isinstance(reply, Unknown):
+            raise Unavailable(_retry_reason(reply))
+        if isinstance(reply, Busy):
+            return None
+        result = expect_ok(reply)
+        return MutationResult(result.version, result.sums)
+
+    def _sole_holder(self, row: bytes) -> StorageNeighbour | None:
+        neighbours = self._environment.local_servers
+        if neighbours is not None and not self._is_stopped:
+            for server in neighbours.all(StorageNeighbour):  # type: ignore[type-abstract]
+                if server.is_only_here(row):
+                    return server
+        return None
+
     # -- cells by tablet -------------------------------------------------------------------------
 
     async def tablet_map(self) -> TabletMap:
@@ -350,14 +390,17 @@ class ClusterTable(ReadMethods, MutationMethods):
         reply = self._send(address, target, request, request_id)
         if type(reply) is not Deferred:  # `isinstance` is slow for its abstract base class.
             return reply  # type: ignore[return-value]
-        attempt = _Attempt(target, address, now, deadline, reply)
-        self._attempts[attempt] = None
         if not self._primary_check.running:
             self._primary_check.start(CHECK_INTERVAL_S, now=False)
-        if deadline < self._timeout_at:
-            self._time_out_at(deadline)
+        return await self._wait_for(_Attempt(target, address, now, deadline, reply))
+
+    async def _wait_for(self, attempt: _Attempt) -> Reply:
+        """Return the reply to an attempt. Raises DeferredTimeout, Disconnected."""
+        self._attempts[attempt] = None
+        if attempt.deadline < self._timeout_at:
+            self._time_out_at(attempt.deadline)
         try:
-            return await reply
+            return await attempt.reply
         except CancelledError as cancelled:
             raise attempt.error or cancelled from None
         finally:
@@ -423,7 +466,8 @@ class ClusterTable(ReadMethods, MutationMethods):
             await self._locator.map()
         for attempt in slow:
             address = self._locator.last_known_primary(attempt.target)
-            if attempt in self._attempts and address not in ("", attempt.address):
+            has_moved = attempt.address and address not in ("", attempt.address)
+            if attempt in self._attempts and has_moved:
                 reason = f"{attempt.address} does not reply and is no longer primary"
                 attempt.abandon(Disconnected(reason))
 

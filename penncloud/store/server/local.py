@@ -14,7 +14,7 @@ from itertools import chain
 from typing import Any, Final, cast
 
 from msgspec.structs import astuple
-from twisted.internet.defer import Deferred
+from twisted.internet.defer import Deferred, succeed
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.monitoring import tracing
@@ -32,6 +32,7 @@ from penncloud.store.wire.messages import (
     Malformed,
     Mutate,
     Mutation,
+    Put,
     Read,
     Reply,
     RequestId,
@@ -113,6 +114,17 @@ class LocalStorage(StorageNeighbour):
             self.router.mutate(mutation, request_id, respond)
         except Exception as error:  # noqa: BLE001
             respond(error_reply(error, type(mutation).__name__))
+        return reply
+
+    def is_only_here(self, row: bytes) -> bool:
+        return self.router.joint_writes.is_only_here(row)
+
+    def write_jointly(self, new: Put, mutation: Mutation) -> Deferred[Reply]:
+        is_full = len(self._unanswered) >= MAX_UNANSWERED
+        if is_full or not (_has_wire_types(new) and _has_wire_types(mutation)):
+            return succeed(Busy(RETRY_MS))
+        reply, respond = self._expect(mutation, self._clock.seconds())
+        self.router.joint_writes.write(new, mutation, respond)
         return reply
 
     def watcher(

@@ -27,8 +27,8 @@ from penncloud.store.replication.messages import Ready
 
 # Entries of all tablets that wait for the disk. New mutations are refused above this limit.
 MAX_QUEUED_BYTES: Final = 16 * 1024 * 1024
-# Entries in one append, unless a single one is larger.
-MAX_APPEND_BYTES: Final = 2 * 1024 * 1024
+# Entries in one append, unless a single one is larger. Four chunks of a file fit, and share their syncs.
+MAX_APPEND_BYTES: Final = 4 * 1024 * 1024 + 256 * 1024
 
 _T = TypeVar("_T")
 
@@ -165,6 +165,10 @@ class LogWriter:
     def is_full(self) -> bool:
         """Whether the log entries that wait for the disk have reached their size limit."""
         return self._queued_bytes >= self._max_queued_bytes
+
+    def has_room(self, size_bytes: int) -> bool:
+        """Return whether the next append would take entries of this size, with a wide margin."""
+        return self._queued_bytes + size_bytes <= self._max_append_bytes // 2
 
     def submit(self, queue: WriteQueue, ready: Ready) -> None:
         """Queue a replica's changes for the disk, after earlier ones in `queue`. Call `write` afterwards."""

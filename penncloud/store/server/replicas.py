@@ -62,6 +62,8 @@ class Replicas:
         self._scheduled: dict[ReplicaDriver, None] = {}
         # Primaries with mutations that wait for the next append.
         self._held: dict[ReplicaDriver, None] = {}
+        # Functions that add entries to the next append.
+        self._joining: list[Callable[[], None]] = []
         # Replicas that need ticks.
         self._active: dict[ReplicaDriver, None] = {}
         self._run_call: Any = None
@@ -308,6 +310,12 @@ class Replicas:
         if is_first and not self._log_writer.is_appending:
             self._run_soon()
 
+    def before_append(self, propose: Callable[[], None]) -> None:
+        """Call `propose` when the next append is about to begin. It can add entries with `release`."""
+        self._joining.append(propose)
+        if not self._log_writer.is_appending:
+            self._run_soon()
+
     def _run_soon(self) -> None:
         if self._run_call is None and not self._is_running and not self.is_stopped:
             self._run_call = self._clock.callLater(0, self._run_scheduled)
@@ -325,9 +333,9 @@ class Replicas:
         try:
             first()
             writer = self._log_writer
-            while self._scheduled or writer.can_write or (self._held and not writer.is_appending):
-                if self._held and not writer.is_appending:
-                    self._release()
+            while (can_release := self._can_release()) or self._scheduled or writer.can_write:
+                if can_release:
+                    self._release_all()
                 if self._scheduled:
                     self._work_scheduled()
                 writer.write()
@@ -337,15 +345,24 @@ class Replicas:
 
     def _release_held(self) -> None:
         """Start the mutations that were held back during a log write, now that the write has finished."""
-        if not self._held:
+        if not self._can_release():
             return
         was_running, self._is_running = self._is_running, True
         try:
-            self._release()
+            self._release_all()
         finally:
             self._is_running = was_running
 
-    def _release(self) -> None:
+    def _can_release(self) -> bool:
+        return bool(self._held or self._joining) and not self._log_writer.is_appending
+
+    def _release_all(self) -> None:
+        self.release()
+        joining, self._joining = self._joining, []
+        for propose in joining:
+            propose()
+
+    def release(self) -> None:
         """Start to store and replicate the mutations that were held back for batching."""
         now = self._clock.seconds()
         due, self._held = self._held, {}

@@ -15,6 +15,7 @@ from penncloud.store.lsm.values import NotCached
 from penncloud.store.placement.tablets import row_hash
 from penncloud.store.server.context import ServerContext
 from penncloud.store.server.errors import error_reply
+from penncloud.store.server.joint_writes import JointWrites
 from penncloud.store.server.reads import NOT_SERVING_RETRY_MS, RETRY_MS, ReadResult
 from penncloud.store.server.replica_driver import ReplicaDriver
 from penncloud.store.server.replicas import Replicas
@@ -63,6 +64,7 @@ class RequestRouter:
         self._held: deque[tuple[Mutation, RequestId | None, Respond]] = deque()
         self._is_holding = False
         self.is_stopping = False
+        self.joint_writes = JointWrites(self._writable_replica, replicas, context)
         # Number of requests since the start, by kind.
         self.counts = {"get": 0, "mutate": 0, "scan": 0}
         self._reads: dict[type[Read], Callable[[Any], ReadResult]] = {
@@ -249,6 +251,11 @@ class RequestRouter:
         if driver is None or driver.assignment is None or not driver.tablet.is_serving:
             return None
         return driver.tablet
+
+    def _writable_replica(self, row: bytes) -> ReplicaDriver | None:
+        """Return the replica with a row if its tablet is writable, see `writable_tablet`."""
+        driver = self._find(row)
+        return driver if driver is not None and self.writable_tablet(driver.id) else None
 
     def hold_mutations(self) -> None:
         """Queue mutations from now on. The pipeline depth of the connections limits their number."""

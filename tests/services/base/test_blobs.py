@@ -41,11 +41,11 @@ class ReadAndWriteTests(BlobsCase):
         stop = None if length is None else offset + length
         self.assertEqual(self.run_now(self.load(ref, offset, length)), data[offset:stop])
 
-    def test_writer_waits_while_four_chunks_are_being_written(self) -> None:
+    def test_writer_waits_while_eight_chunks_are_being_written(self) -> None:
         self.table.hold = lambda row: row.startswith(b"blob/")
         writer = self.run_now(self.blobs.create(Row(self.table, ROW)))
         writing = Deferred.fromCoroutine(writer.write(bytes(20 * CHUNK_BYTES)))
-        self.assertEqual(len(self.table.held), 4)
+        self.assertEqual(len(self.table.held), 8)
         while self.table.held:
             self.assertNoResult(writing)
             self.table.release()
@@ -56,18 +56,18 @@ class ReadAndWriteTests(BlobsCase):
         self.assertNoResult(finishing)
         self.table.release(len(self.table.held))
         self.assertEqual(self.successResultOf(finishing).size, 20 * CHUNK_BYTES)
-        self.assertEqual(self.table.max_held, 4)
+        self.assertEqual(self.table.max_held, 8)
 
-    def test_all_writers_together_write_eight_chunks_at_a_time(self) -> None:
+    def test_all_writers_together_write_ten_chunks_at_a_time(self) -> None:
         self.table.hold = lambda row: row.startswith(b"blob/")
-        writings = []
-        for _ in range(5):
-            writer = self.run_now(self.blobs.create(Row(self.table, ROW)))
-            writings.append(Deferred.fromCoroutine(writer.write(bytes(6 * CHUNK_BYTES))))
-        self.assertEqual(len(self.table.held), 8)
+        writers = [self.run_now(self.blobs.create(Row(self.table, ROW))) for _ in range(5)]
+        writings = [Deferred.fromCoroutine(x.write(bytes(6 * CHUNK_BYTES))) for x in writers]
+        self.assertEqual(len(self.table.held), 10)
+        # Each of those that wait holds one more.
+        self.assertEqual(sum(each.size for each in writers), (10 + 4) * CHUNK_BYTES)
         while self.table.held:
             self.table.release()
-        self.assertEqual(self.table.max_held, 8)
+        self.assertEqual(self.table.max_held, 10)
         for writing in writings:
             self.successResultOf(writing)
 

@@ -507,9 +507,10 @@ class Tree(Generic[Checked]):
     async def expect_change(self) -> None:
         await self.storage.common.jobs.expect_change(CLEANUP, self.user)
 
-    async def create_blob(self: Tree[Edit]) -> BlobWriter:
+    async def create_blob(self: Tree[Edit], *, held_bytes: int = 0) -> BlobWriter:
+        """Return the writer of a new blob. With its size in `held_bytes`, it may be a `HeldBlobWriter`."""
         await self.expect_change()
-        return await self.blobs.create(self._row)
+        return self.blobs.create_held(self._row, held_bytes) or await self.blobs.create(self._row)
 
     async def close(self: Tree[Manage]) -> None:
         """Close the tree: refuse all changes of files and folders from now on, even those in progress."""

@@ -58,7 +58,7 @@ async def create_unread(
     if len(content) <= INLINE_BYTES:
         blob = tree.blobs.create_inline(tree.writable_row(), content)
         return await publish(ref=blob.ref, blob=blob)
-    writer = await tree.create_blob()
+    writer = await tree.create_blob(held_bytes=len(content))
     entry = None
     try:
         await writer.write(content)
@@ -90,7 +90,7 @@ async def _publish(
         *add_to_used(size, usage.maximum(FILES)),
     ]
     try:
-        entry = await uploads.save(entry, operations, UploadedFile.of(entry, now))
+        entry = await uploads.save(entry, blob, operations, UploadedFile.of(entry, now))
     except Conflict:
         if tree.storage.paths is not None:
             tree.storage.paths.hints.discard_upload(tree.user, folder)

@@ -174,14 +174,16 @@ class Uploads:
         the upload does not create a second file. `size_bytes` is the size of the file, if it is known.
         `is_at_hand`: the caller has the whole content, so what was read ahead is still fresh at the end.
         `is_generated`: the cloud has made the content, so it is not scanned.
-        `store` is called at the end instead of the method, to check a right again.
+        `store` is called at the end, to check a right again before it calls the method.
 
         Raises AlreadyStored, BadName, NameTaken, Changed, NoSuchEntry, QuotaExceeded.
         """
         file = NewFile(folder_id, clean_name(name), started=self._tree.now(), **options)
         freed_bytes = await self._check_upload(file, upload_id)
         free_bytes = await self._space.check(size_bytes, freed_bytes)
-        writer = await self._tree.create_blob()
+        scanner = None if is_generated else scanner_for(self._tree)
+        # A scanner reads the content from the store.
+        writer = await self._tree.create_blob(held_bytes=0 if scanner else size_bytes)
         if not is_at_hand:
             self._tree.forget()
         return Upload(
@@ -192,7 +194,7 @@ class Uploads:
             freed_bytes=freed_bytes,
             tree=self._tree,
             store=store or self.store,
-            scanner=None if is_generated else scanner_for(self._tree),
+            scanner=scanner,
         )
 
     async def check(self, file: NewFile, size_bytes: int) -> None:
@@ -338,7 +340,7 @@ class Uploads:
             is_plain = existing is None and now - reorganized > SAVING_S
             await paths.note_upload(tree.user, folder, tree_version, now, is_plain=is_plain)
         try:
-            return await self.save(entry, operations, upload)
+            return await self.save(entry, uploaded, operations, upload)
         except Conflict:
             await uploaded.check_not_expired()
             raise
@@ -352,17 +354,15 @@ class Uploads:
         return await self._tree.blobs.is_equal(replaced.blob, content, uploaded.content)
 
     async def save(
-        self, entry: Entry, operations: Sequence[SubOperation], upload: UploadedFile
+        self, entry: Entry, blob: NewBlob, operations: Sequence[SubOperation], upload: UploadedFile
     ) -> Entry:
         """Execute the mutation that publishes a file, and request its indexing. Raises Conflict."""
         tree = self._tree
         await tree.expect_change()
-        # A write through the tree would drop what the request has read ahead.
-        row = FILE_ROWS.open(tree.storage.common.table, tree.user)
         operations = [*operations, RECENT.append(upload)]
         try:
-            with tree.blobs.reserving(row, entry.blob, operations) as mutation:
-                version = (await row.mutate(mutation)).version
+            # Unlike `Tree.mutate`, this keeps what the request has read ahead.
+            version = (await tree.blobs.publish(tree.writable_row(), blob, operations)).version
         except LimitExceeded as error:
             # Another write has taken the space since the usage was read.
             raise Conflict(0, None) from error
