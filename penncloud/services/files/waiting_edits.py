@@ -25,6 +25,7 @@ from penncloud.services.files.sheets.rows import SHEET, TIP, SheetHead, Tip
 from penncloud.services.files.sheets.service import Sheets
 from penncloud.services.files.tree.entries import Entry, NoSuchEntry
 from penncloud.services.files.tree.tree import Tree
+from penncloud.services.files.writing.script_values import ScriptValues
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.sheets.model import Dialect
 
@@ -40,7 +41,7 @@ class WaitingEdits(Protocol):
 
 
 @frozen
-class EditorLogs(WaitingEdits, EditWriter):
+class EditorLogs(WaitingEdits, EditWriter, ScriptValues):
     """The waiting edits in the logs of documents and spreadsheets."""
 
     _documents: Documents
@@ -66,6 +67,9 @@ class EditorLogs(WaitingEdits, EditWriter):
                 await self._sheets.save(document_id)
         saved_etags = {each.etag for each in (head.value, sheet.value) if each and each.etag}
         return bool(text_waits or cells_wait or saved_etags - {file.etag})
+
+    async def write_script_values(self, document_id: str) -> bool:
+        return await self._sheets.write_script_values(document_id)
 
     async def unwritten(self, tree: Tree[Read], file: Entry, document_id: str) -> bytes | None:
         row = self._documents.row(document_id)

@@ -11,5 +11,6 @@ For servers:
 Only for that process:
 
 - `child`: answers one request of `protocol`
+- `appends`: merges the rows that many requests have appended
 - `csv_file`, `xlsx`, `csv_conversion`: the formats, and the cells of a CSV file as a workbook
 """

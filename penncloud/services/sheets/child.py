@@ -3,15 +3,23 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Final
 
 import msgspec
 
 from penncloud.platform.stored import decode_json
+from penncloud.services.sheets.appends import merged
 from penncloud.services.sheets.csv_conversion import operations_for
 from penncloud.services.sheets.csv_file import CsvFile
-from penncloud.services.sheets.model import MAX_CELLS, Dialect, Operation, RenameSheet, SheetOutline
+from penncloud.services.sheets.model import (
+    MAX_CELLS,
+    Appended,
+    Dialect,
+    Operation,
+    RenameSheet,
+    SheetOutline,
+)
 from penncloud.services.sheets.protocol import MAX_UNCERTAIN, Answer, Refused, Request, Result
 from penncloud.services.sheets.references import overlap
 from penncloud.services.sheets.xlsx.book import Book
@@ -26,6 +34,8 @@ _MAX_CPU_S: Final = 40
 _CALCULATION_SHARE: Final = 0.75  # The rest of the time is for storing the results, and for saving.
 _MAX_OPENING_CPU_S: Final = 3
 _MAX_VALUES: Final = 10 * MAX_CELLS  # with empty cells
+_MAX_KEPT_VALUES: Final = 2 * MAX_CELLS
+_Changes = Sequence[Operation | Appended]
 
 
 def answer(message: bytes, limit_time: Callable[[int], None]) -> bytes:
@@ -42,9 +52,8 @@ def answer(message: bytes, limit_time: Callable[[int], None]) -> bytes:
         raise
     except Exception:  # noqa: BLE001 - libraries raise anything for damaged files
         return msgspec.json.encode(Answer(problem="damaged"))
-    return (
-        msgspec.json.encode(Answer(result.sheets, uncertain=result.uncertain)) + b"\n" + result.data
-    )
+    head = Answer(result.sheets, uncertain=result.uncertain, is_whole=result.is_whole)
+    return msgspec.json.encode(head) + b"\n" + result.data
 
 
 def perform(
@@ -59,7 +68,7 @@ def perform(
     """
     deadline_s = time.process_time() + _CALCULATION_SHARE * max_cpu_s
     limit_time(_MAX_CPU_S)
-    operations = msgspec.json.decode(request.operations, type=list[Operation])
+    operations = msgspec.json.decode(request.operations, type=list[Operation | Appended])
     max_cells = MAX_CELLS * (2 if operations else 1)
     file: Book | CsvFile
     if request.kind == "xlsx":
@@ -70,7 +79,7 @@ def perform(
     else:
         dialect = request.kind if isinstance(request.kind, Dialect) else Dialect()
         file = CsvFile(content, max_cells, dialect)
-        file.apply(operations)
+        file.apply(merged(operations, lambda _: ""))
         if request.action == "convert":
             return _as_workbook(file, str(request.sheet))
     sheets = file.outline()
@@ -91,7 +100,7 @@ def _as_workbook(file: CsvFile, sheet_name: str) -> Result:
 
 
 def _change_and_calculate(
-    book: Book, request: Request, operations: list[Operation], deadline_s: float
+    book: Book, request: Request, operations: _Changes, deadline_s: float
 ) -> None:
     if request.action == "read" and book.has_stamp and book.trusted_values == "none":
         # The page can calculate all of these values itself, so it need not wait for slow ones.
@@ -105,8 +114,8 @@ def _change_and_calculate(
         _apply(book, request, clearing, deadline_s)
 
 
-def _apply(book: Book, request: Request, operations: list[Operation], deadline_s: float) -> None:
-    book.apply(operations)
+def _apply(book: Book, request: Request, operations: _Changes, deadline_s: float) -> None:
+    book.apply(merged(operations, book.sheet_name))
     if request.action == "read":
         book.mark_outdated()  # Only the engine finds `Formula.may_spill`, which the page gets.
     if request.calculates:
@@ -121,13 +130,25 @@ def _values(file: Book | CsvFile, sheets: list[SheetOutline], request: Request) 
     if sheet is None:
         raise Refused("no_sheet")
     used = (0, 0, sheet.rows - 1, sheet.columns - 1)
-    if (area := overlap(used, request.range or used)) is None:
+    is_whole = request.prefers_whole and _can_be_kept(file, sheet)
+    if (area := overlap(used, used if is_whole else request.range or used)) is None:
         return Result(b"[]", sheets)
     rows, columns = range(area[0], area[2] + 1), range(area[1], area[3] + 1)
     if len(rows) * len(columns) > _MAX_VALUES:
         raise Refused("too_large")
-    if not isinstance(file, Book):
-        return Result(msgspec.json.encode(file.values(sheet.id, rows, columns)), sheets)
-    uncertain = uncertain_cells(file, sheet.id, area)
-    values = file.values(sheet.id, rows, columns, keeps_zeros=request.keeps_zeros)
-    return Result(msgspec.json.encode(values), sheets, uncertain[:MAX_UNCERTAIN])
+    if isinstance(file, Book):
+        uncertain = uncertain_cells(file, sheet.id, area)
+        values = file.values(sheet.id, rows, columns, keeps_zeros=request.keeps_zeros)
+    else:
+        uncertain, values = [], file.values(sheet.id, rows, columns)
+    return Result(msgspec.json.encode(values), sheets, uncertain[:MAX_UNCERTAIN], is_whole)
+
+
+def _can_be_kept(file: Book | CsvFile, sheet: SheetOutline) -> bool:
+    """Return whether the values of a whole sheet can answer later requests for any of its ranges."""
+    if sheet.rows * sheet.columns > _MAX_KEPT_VALUES:
+        return False
+    if not isinstance(file, Book) or sheet.is_plain:
+        return True
+    uncertain = uncertain_cells(file, sheet.id, (0, 0, sheet.rows - 1, sheet.columns - 1))
+    return len(uncertain) <= MAX_UNCERTAIN and not file.may_be_volatile()

@@ -7,6 +7,7 @@ or names the separator if that would give other cells.
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from contextlib import suppress
 from typing import Final
 
@@ -97,7 +98,7 @@ class CsvFile:
                 raise Refused("too_large")
         return lines
 
-    def apply(self, operations: list[model.Operation]) -> None:
+    def apply(self, operations: Iterable[model.Operation]) -> None:
         for each in operations:
             if each.sheet == CSV_SHEET:
                 self._apply(each)
@@ -183,6 +184,7 @@ class CsvFile:
                 cells=count,
                 parts=[],
                 codec=self._codec,
+                is_plain=True,
             )
         ]
 

@@ -425,6 +425,7 @@ class SheetOutline(Struct):
     codec: Annotated[str, Meta(max_length=40)] = ""  # of a CSV file
     tables: list[TableEnd] = []
     hidden: bool = False
+    is_plain: bool = False  # It has no formula and no table.
 
 
 class _Operation(Struct, tag_field="op", omit_defaults=True, forbid_unknown_fields=True):
@@ -652,6 +653,12 @@ Operation = (
 )
 # A CSV file ignores the others.
 CSV_OPERATIONS: Final = (SetCells, Insert, Delete, Reorder)
+
+
+class Appended(Struct, tag_field="op", tag="appended"):
+    """The operations with which one request of a script has appended rows. Only the child process gets it."""
+
+    operations: list[Operation]
 
 
 class Change(Struct):

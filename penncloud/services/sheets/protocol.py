@@ -26,12 +26,14 @@ class Request(Struct):
     range: Range | None = None
     calculates: bool = True
     keeps_zeros: bool = False  # see `Spreadsheets.values`
+    prefers_whole: bool = False  # likewise
 
 
 class Answer(Struct):
     sheets: list[SheetOutline] = []
     problem: Problem | None = None
     uncertain: Annotated[list[_CellName], Meta(max_length=MAX_UNCERTAIN)] = []
+    is_whole: bool = False
 
 
 class Result(Struct, frozen=True):
@@ -43,3 +45,4 @@ class Result(Struct, frozen=True):
     data: bytes
     sheets: list[SheetOutline]
     uncertain: list[str] = []  # of the cells in `data`, see `Formula.is_uncertain`
+    is_whole: bool = False  # see `Spreadsheets.values`

@@ -104,13 +104,17 @@ class Spreadsheets:
         area: Range | None = None,
         *,
         keeps_zeros: bool = False,
+        prefers_whole: bool = False,
     ) -> Result:
         """Return rows of values in JSON, up to the sheet's last row and column. Dates are in ISO 8601.
 
         sheet: an id or a name, by default the first. Raises NoSuchSheet.
         keeps_zeros: numbers that are shown with leading zeros, such as postal codes, become texts.
+        prefers_whole: if the values of the whole sheet can be kept for later requests, return them instead
+            of `area`, and set `is_whole`.
         """
-        request = Request("values", kind, _raw(operations), sheet, area, keeps_zeros=keeps_zeros)
+        request = Request("values", kind, _raw(operations), sheet, area)
+        request.keeps_zeros, request.prefers_whole = keeps_zeros, prefers_whole
         return await self._ask(client, request, content)
 
     async def create(
@@ -174,7 +178,7 @@ class Spreadsheets:
             raise NoSuchSheet(tr("this spreadsheet has no such sheet"))
         if answer.problem:
             raise CannotOpen(_PROBLEMS[answer.problem])
-        return Result(data, answer.sheets, answer.uncertain)
+        return Result(data, answer.sheets, answer.uncertain, answer.is_whole)
 
 
 def _valid_name(sheet_name: str) -> str:

@@ -60,6 +60,7 @@ from penncloud.services.files.tree.entries import (
 )
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.writing.locked_files import FileLocked
+from penncloud.services.files.writing.script_values import write_script_values
 from penncloud.services.files.writing.uploads import Uploads
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.store.table import PAGE_CELLS, Conflict, StorageFailed, SubOperation, Unavailable
@@ -184,6 +185,8 @@ class Saver:
 
     async def _save(self, folder: Folder, file: Entry, marking: Sequence[SubOperation]) -> bool:
         cut, tree = self._cut, self._tree_of_last_author()
+        if await write_script_values(tree, file):
+            return True  # The next step merges them.
         moment = await present_moment(tree, folder, file.id)  # The file still has its old text.
         try:
             head = await self._write_file(tree, file, marking)

@@ -39,6 +39,7 @@ from penncloud.services.files.tree.entries import (
 from penncloud.services.files.tree.tree import Listing, Tree
 from penncloud.services.files.writing.editing import BatchResult, Editor
 from penncloud.services.files.writing.locked_files import check_unlocked
+from penncloud.services.files.writing.script_values import write_script_values
 from penncloud.services.files.writing.space import Space
 from penncloud.services.files.writing.uploads import FileOptions, Upload
 from penncloud.store.table import PAGE_CELLS
@@ -318,6 +319,7 @@ class Home:
         tree = place.require(Edit, "change").tree
         _, file = await tree.find_item(original)
         await check_unlocked(tree, file.id)
+        await write_script_values(tree, file)
         return place.seen(await restore_version(tree, original, number))
 
     async def delete_versions(self, item: Item, number: int | None = None) -> None:
@@ -328,6 +330,7 @@ class Home:
         place, original = await self.places.locate(item)
         team = await self.teams.at(place)
         tree = team.tree_to_purge() if team else place.require(Manage).tree
+        await write_script_values(tree, (await tree.find_item(original))[1])
         await delete_file_versions(tree, original, number)
 
 

@@ -19,6 +19,8 @@ from penncloud.services.files.tree.document_marks import MARKS
 from penncloud.services.files.tree.entries import ROOT, SEPARATOR, Entry, share_of
 from penncloud.services.files.tree.lookups import Locator
 from penncloud.services.files.tree.tree import Tree
+from penncloud.services.files.writing.script_values import write_script_values
+from penncloud.services.sheets.spreadsheets import kind_of
 
 FILES_AT_ONCE: Final = 8
 
@@ -62,6 +64,16 @@ async def all_with_edits(files: Home | Tree[Read], entries: Sequence[Entry]) -> 
             if entry.id in outdated:
                 latest[entry.id] = _seen_like(entry, (await tree.find_id(entry.id))[1])
     return [latest.get(each.id, each) for each in entries]
+
+
+async def with_script_values(home: Home, file: Entry) -> Entry:
+    """Like `with_edits`, before a file is changed or locked. See `writing.script_values`."""
+    if file.is_folder or not kind_of(file.name):
+        return file
+    tree = await _tree_of(home, share_of(file))
+    if not await write_script_values(tree, file):
+        return file
+    return _seen_like(file, (await tree.find_id(file.id))[1])
 
 
 async def unwritten_content(files: Home | Tree[Read], file: Entry) -> bytes | None:

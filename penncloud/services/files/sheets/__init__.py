@@ -8,5 +8,5 @@ document, whose rights, moves and deletion it shares. See docs/decisions/sheet-l
 - `saving`: keeping the file and the log in step
 - `notifications`: telling of changes that the file has not got
 - `room`: the open editors of a process
-- `cells`: reading, setting and appending for scripts
+- `cells`: reading, setting and appending for scripts, with `outlines`, `table_rows` and `values`
 """

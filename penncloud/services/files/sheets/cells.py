@@ -12,17 +12,12 @@ from attrs import frozen
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.idempotency import IdempotencyMarks
+from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.base.rights import Checked, Edit
 from penncloud.services.files.documents.access import Document
-from penncloud.services.files.sheets.changes import (
-    BadChange,
-    encode_checked,
-    extents_after,
-    extents_of,
-    moves_cells,
-)
-from penncloud.services.files.sheets.rows import APPENDED, SHEET_SAVING, LogEntry, joined
-from penncloud.services.files.sheets.saving import read_file
+from penncloud.services.files.sheets.changes import BadChange, encode_checked
+from penncloud.services.files.sheets.log import MAX_UNSAVED_BYTES, Log
+from penncloud.services.files.sheets.rows import APPENDED, SHEET_SAVING, LogEntry, size_of
 from penncloud.services.files.sheets.service import Sheets
 from penncloud.services.files.sheets.table_rows import (
     extending_tables,
@@ -35,7 +30,6 @@ from penncloud.services.sheets.model import (
     MAX_COLUMNS,
     MAX_ROWS,
     Content,
-    Dialect,
     Part,
     Range,
     SetCells,
@@ -44,7 +38,7 @@ from penncloud.services.sheets.model import (
 )
 from penncloud.services.sheets.protocol import Result
 from penncloud.services.sheets.references import overlap, parse_range, quote_sheet, range_name
-from penncloud.store.table import Conflict, Unavailable
+from penncloud.store.table import Unavailable
 
 CellChange = Value | EllipsisType  # `...` leaves a cell as it is.
 Rows = Sequence[Sequence[CellChange]]
@@ -126,14 +120,7 @@ class Cells(Generic[Checked]):
         """
         if not self._document.file.can_download and not self._document.can_edit:
             raise Denied("download")
-        log, tree, file = await self._sheets.current(self._document)
-        content, operations = await read_file(tree, file), joined(log.unsaved)
-        kind = log.head.format
-        if codec and isinstance(kind, Dialect) and not kind.codec.startswith("utf-"):
-            kind = Dialect(kind.separator, codec)
-        return await self._sheets.spreadsheets.values(
-            self._document.author, kind, content, operations, *place
-        )
+        return await self._sheets.values(self._document, *place, codec)
 
     async def choose_codec(self: Cells[Edit], codec: str) -> None:
         """Set the encoding of a CSV file that is not Unicode, for all editors. "" changes nothing."""
@@ -151,21 +138,47 @@ class Cells(Generic[Checked]):
     ) -> str:
         """Write values to a range, or append them, once per `request_id`. Return the written range.
 
+        The values are durable in the log. The job writes them to the file, unless a reader needs it before.
         Raises SheetChanged if the log is no longer at a given `seen_position`.
         """
         document_id = self._document.id
         async with self._sheets.turn(document_id, "write"):
-            position, written = await self._store(
+            log, written = await self._store(
                 place, rows, request_id, seen_position, appends=appends
             )
+        if log is None or not await self._must_save(log):
+            return written
         try:
-            log = await self._sheets.save(document_id, position)
+            saved = await self._sheets.save(document_id, log.position)
         except PennCloudError:
             return written  # The change is durable, and the job saves it.
-        if log.head.skipped == position:
+        if saved.head.skipped == log.position:
             await self._marks().delete([request_id] if request_id else [])
             raise BadChange("the file cannot be saved with these values")
         return written
+
+    async def _must_save(self, log: Log) -> bool:
+        """Return whether a write has to wait for the file instead of leaving it to the job."""
+        # A file from another program may turn out to be impossible to save. The script should learn that.
+        is_untried = log.head.cleaned_etag != log.head.etag
+        if is_untried or size_of(log.unsaved) > MAX_UNSAVED_BYTES // 2:
+            return True
+        # Earlier releases replace and lock a file without writing the values that wait.
+        return not await self._sheets.trees.storage.common.migrations.is_finalized(NEW_FORMATS)
+
+    async def _find_sheet(self, place: Place, *, appends: bool) -> tuple[Log, SheetOutline]:
+        """Return the log, and the outline of a sheet at its end."""
+        author = self._document.author
+        log, outlines = await self._sheets.outlines(self._document)
+        # Only a version keeps the values that somebody else overwrites.
+        others = (each for each in log.unsaved if each.author != author and each.is_by_script)
+        needs_version = any(not (appends and each.appends) for each in others)
+        if outlines and not needs_version:
+            sheet = place.find(outlines.sheets)
+            if not appends or sheet.id not in outlines.unsure:
+                return log, sheet
+        log, outlines = await self._sheets.exact_outlines(self._document)
+        return log, place.find(outlines.sheets)
 
     def _marks(self: Cells[Edit]) -> IdempotencyMarks[str]:
         now = self._sheets.trees.environment.now
@@ -180,29 +193,23 @@ class Cells(Generic[Checked]):
         seen_position: int | None,
         *,
         appends: bool,
-    ) -> tuple[int, str]:
+    ) -> tuple[Log | None, str]:
+        """Append an entry to the log. Return the log, or None for a repeated request, and the range."""
         document, trees = self._document, self._sheets.trees
         marks = self._marks()
         if request_id and (earlier := await marks.get(request_id)):
-            return 0, earlier
+            return None, earlier
         await check_unlocked(trees.tree(document.address.owner), document.address.entry_id)
-        log, position, outlines = await self._sheets.outlines(document)
+        log, sheet = await self._find_sheet(place, appends=appends)
         await trees.storage.common.jobs.report_change(SHEET_SAVING, document.id)
-        await log.catch_up()
         if seen_position not in (None, log.position):
             raise SheetChanged("the spreadsheet has changed in the meantime")
         if log.is_full:
             if log.head.lacks_space:
                 raise NoSpace("the owner of the file has no space left")
             raise Unavailable("earlier changes are still being saved")
-        later = log.since(position)
-        if later is None or any(x.reloads or moves_cells(x.decode()) for x in later):
-            raise Conflict(0, None)
-        unseen = [x for each in later for x in each.decode()]
-        extents = extents_after(extents_of(outlines), unseen)
-        sheet = place.find(outlines)
-        end = next(each.rows for each in extents if each.id == sheet.id)
-        area = place.filled_by(rows, end if appends else None)
+        extents = await log.extents()
+        area = place.filled_by(rows, sheet.rows if appends else None)
         table = table_with_totals(sheet, area) if appends else None
         if table:
             area = place.filled_by(rows, table.range[2])
@@ -214,7 +221,7 @@ class Cells(Generic[Checked]):
             insertion = inserting_above_totals(sheet, table, setting)
             operations = encode_checked(log.head.kind, extents, insertion)
         elif appends:
-            extension = extending_tables(sheet, unseen, setting)
+            extension = extending_tables(sheet, setting)
             # The values are stored also if the table cannot follow.
             with suppress(BadChange):
                 operations = encode_checked(log.head.kind, extents, [setting, *extension])
@@ -223,7 +230,7 @@ class Cells(Generic[Checked]):
         await self._sheets.check_growth(log, [entry])
         await log.append([entry], marks.put(request_id, written) if request_id else ())
         await trees.storage.common.jobs.report_change(SHEET_SAVING, document.id)
-        return log.position, written
+        return log, written
 
 
 def _as_text(value: CellChange) -> CellChange:

@@ -74,21 +74,6 @@ def _sets_beside(operation: Operation, sort: model.Reorder) -> bool:
     return any(top <= row <= bottom and not left <= at <= right for row, at, _ in operation.cells)
 
 
-def only_fills(entry: LogEntry) -> bool:
-    """Return whether a log entry only adds rows at the end or sets non-empty cells.
-
-    After such an entry, `extents_after` is exact about the last row.
-    """
-    if entry.reloads:
-        return False
-    if entry.appends:
-        return not moves_cells(entry.decode())
-    return all(
-        isinstance(each, model.SetCells) and all(x is not None for _, _, x in each.cells)
-        for each in entry.decode()
-    )
-
-
 def written_rows(operations: Iterable[Operation]) -> set[tuple[int, int]]:
     """Return the sheets and rows in which operations set cells."""
     sets = (each for each in operations if isinstance(each, model.SetCells))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from attrs import define, field
+from attrs import define, evolve, field
 from msgspec.structs import replace
 
 from penncloud.platform.environment import Environment
@@ -63,6 +63,10 @@ class Log:
         await log.catch_up()
         return log
 
+    def copy(self) -> Log:
+        """Return an independent copy. Unlike the other methods, this can be called at any time."""
+        return evolve(self, entries=list(self._entries))
+
     @property
     def position(self) -> int:
         return self.tip.position
@@ -78,6 +82,11 @@ class Log:
     @property
     def is_full(self) -> bool:
         return size_of(self.unsaved) > MAX_UNSAVED_BYTES
+
+    @property
+    def size_bytes(self) -> int:
+        """The memory that its entries take."""
+        return size_of(self._entries)
 
     def since(self, position: int) -> list[LogEntry] | None:
         """Return the entries after a position, if they are in memory."""
@@ -95,6 +104,7 @@ class Log:
     async def catch_up(self, ranges: Sequence[Range] = ()) -> Loaded:
         """Read new log entries. Raises NoSuchDocument, and Conflict if the log has to be loaded anew."""
         position, is_incomplete = self.position, True
+        entries: list[LogEntry] = []
         while is_incomplete:
             try:
                 page, loaded = await _CHANGE_LOG.read_with(
@@ -102,13 +112,16 @@ class Log:
                 )
             except LogExpired as error:
                 raise Conflict(0, None) from error
-            self._entries += page.values()
+            entries += page.values()
             position, is_incomplete = position + len(page), page.more
         document, head, tip = loaded[HEAD].value, loaded[SHEET].value, loaded[TIP].value
         if document is None or head is None or tip is None:
             raise NoSuchDocument
-        if tip.position != position:
+        # After the restore of a backup, the same position can stand for another state.
+        is_continued = self.tip.key in ("", entries[0].after if entries else tip.key)
+        if tip.position != position or not is_continued or head.position < self.head.position:
             raise Conflict(0, None)
+        self._entries += entries
         self.address, self.document_version, self.tip = document.address, loaded[HEAD].version, tip
         if loaded[SHEET].version != self.head_version:
             self._entries, self._measured = self.unsaved, None

@@ -22,6 +22,7 @@ SHEET_SAVING: Final = JobKind(
 )
 _OPERATIONS: Final = msgspec.json.Decoder(list[Operation])
 _ENTRY_BYTES: Final = 500
+_APPENDED: Final = b'{"op":"appended","operations":%b}'  # see `model.Appended`
 
 
 class Extent(Stored, frozen=True):
@@ -85,14 +86,23 @@ class LogEntry(Stored, frozen=True, omit_defaults=True):
     def decode(self) -> list[Operation]:
         return _OPERATIONS.decode(self.operations)
 
+    @property
+    def is_by_script(self) -> bool:
+        """The changes of an editor have an id, and those of the cloud itself have no author."""
+        return bool(self.author) and not self.id
+
 
 def size_of(entries: Iterable[LogEntry]) -> int:
     return sum(_ENTRY_BYTES + len(each.operations) for each in entries)
 
 
 def joined(entries: Iterable[LogEntry]) -> bytes:
-    """Return the operations of all log entries as one JSON array."""
-    return b"[%b]" % b",".join(filter(None, (bytes(each.operations)[1:-1] for each in entries)))
+    """Return the operations of all log entries as one JSON array, for the child process."""
+    items = (
+        _APPENDED % bytes(each.operations) if each.appends else bytes(each.operations)[1:-1]
+        for each in entries
+    )
+    return b"[%b]" % b",".join(filter(None, items))
 
 
 SHEET: Final = DOCUMENT_ROWS.column(

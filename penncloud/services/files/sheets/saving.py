@@ -121,8 +121,11 @@ class Workbooks:
         size_bytes = len(msgspec.json.encode(outlines))
         self._outlines.put(file.id, outlines, file.etag, size_bytes=size_bytes)
 
+    def remembered(self, file: Entry) -> Sequence[SheetOutline] | None:
+        return self._outlines.get(file.id, file.etag)
+
     async def outlines(self, tree: Tree[Read], file: Entry, kind: Format) -> Sequence[SheetOutline]:
-        return self._outlines.get(file.id, file.etag) or (await self.read(tree, file, kind)).sheets
+        return self.remembered(file) or (await self.read(tree, file, kind)).sheets
 
     async def examine(
         self, tree: Tree[Read], file: Entry, kind: Kind, codec: str = ""

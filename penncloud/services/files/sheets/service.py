@@ -7,9 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import AbstractAsyncContextManager, suppress
-from typing import Final
+from typing import Final, NamedTuple
 
+import msgspec
+
+from penncloud.platform.cache import Cache
 from penncloud.platform.i18n import message_of, tr
+from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import KeyedLock, retry_on_conflict
 from penncloud.services.base.idempotency import IdempotencyMarks
 from penncloud.services.base.records import Row
@@ -27,9 +31,9 @@ from penncloud.services.files.sheets.changes import (
     BadChange,
     extents_after,
     may_outgrow,
-    only_fills,
 )
 from penncloud.services.files.sheets.log import Log
+from penncloud.services.files.sheets.outlines import Outlines
 from penncloud.services.files.sheets.rows import (
     APPENDED,
     SHEET,
@@ -43,12 +47,14 @@ from penncloud.services.files.sheets.rows import (
     size_of,
 )
 from penncloud.services.files.sheets.saving import Saver, Workbooks, digest_of, read_file
+from penncloud.services.files.sheets.values import SheetValues
 from penncloud.services.files.tree.cells import new_id
 from penncloud.services.files.tree.document_marks import MARKS
 from penncloud.services.files.tree.entries import Entry, NoSuchEntry
 from penncloud.services.files.tree.tree import Tree
+from penncloud.services.files.writing.script_values import ScriptValues
 from penncloud.services.formats.readings import Reading, readings_of
-from penncloud.services.sheets.model import Dialect, Kind, SheetOutline
+from penncloud.services.sheets.model import Dialect, Format, Kind, Range
 from penncloud.services.sheets.protocol import Result
 from penncloud.services.sheets.spreadsheets import (
     CannotOpen,
@@ -63,6 +69,12 @@ KEPT_S: Final = 7 * 86_400.0
 _MAX_STEPS: Final = 20
 _MAX_READS: Final = 5
 _LONGEST_PAUSE_S: Final = 3600.0
+# The job pauses between two saves in proportion to their work, which then takes about 1% of a core.
+_CELLS_PER_PAUSE_S: Final = 2000
+_MAX_PAUSE_S: Final = 120.0
+_LOG_CACHE_BYTES: Final = 8 * 1024 * 1024
+_OUTLINE_CACHE_BYTES: Final = 2 * 1024 * 1024
+_VALUE_CACHE_BYTES: Final = 32 * 1024 * 1024
 
 
 def _kind(file: Entry) -> Kind:
@@ -74,6 +86,17 @@ def _kind(file: Entry) -> Kind:
 
 def _codec_in(head: SheetHead) -> str:
     return head.format.codec if isinstance(head.format, Dialect) else ""
+
+
+class _KnownOutlines(NamedTuple):
+    outlines: Outlines
+    key: str  # of the log at their position
+    saved_position: int  # of the head at that time
+
+
+def _pause_s(head: SheetHead) -> float:
+    cells = sum(each.cells for each in head.extents)
+    return min(max(cells / _CELLS_PER_PAUSE_S, SHEET_SAVING.delay_s), _MAX_PAUSE_S)
 
 
 class Sheets:
@@ -89,6 +112,11 @@ class Sheets:
         self._environment = documents.trees.environment
         self._workbooks = Workbooks(spreadsheets)
         self._turns = KeyedLock(self._environment.reactor)
+        self._logs: Cache[bytes, Log] = Cache("sheet_logs", _LOG_CACHE_BYTES)
+        self._outlines: Cache[str, _KnownOutlines] = Cache("logged_outlines", _OUTLINE_CACHE_BYTES)
+        self._values: Cache[tuple[str, str | None], SheetValues] = Cache(
+            "sheet_values", _VALUE_CACHE_BYTES
+        )
 
     async def open_file(self, visitor: Visitor, address: Address) -> Document[Read]:
         """Return the document of a spreadsheet. The file is not parsed, and does not change."""
@@ -117,20 +145,69 @@ class Sheets:
             tree.user, log.head.format, content, joined(log.unsaved), name
         )
 
-    async def outlines(self, document: Document[Read]) -> tuple[Log, int, Sequence[SheetOutline]]:
-        """Return a spreadsheet's change log, a position in it, and the structure of its sheets there.
-
-        The log entries after that position have only filled cells.
-        """
+    async def values(
+        self, document: Document[Read], sheet: str | None, area: Range, codec: str = ""
+    ) -> Result:
+        """Return `Spreadsheets.values` with all logged changes. See `Cells.read` for `codec`."""
         log, tree, file = await self.current(document)
-        if all(map(only_fills, log.unsaved)):
-            return (
-                log,
-                log.head.position,
-                await self._workbooks.outlines(tree, file, log.head.format),
+        kind: Format = log.head.format
+        if codec and isinstance(kind, Dialect) and not kind.codec.startswith("utf-"):
+            kind = Dialect(kind.separator, codec)
+        key, state = (document.id, sheet and sheet.lower()), (log.tip, kind)
+        in_thread = self._environment.run_in_thread
+        if (whole := self._values.get(key, state)) is None:
+            content, operations = await read_file(tree, file), joined(log.unsaved)
+            result = await self.spreadsheets.values(
+                document.author, kind, content, operations, sheet, area, prefers_whole=True
             )
-        log, result = await self.workbook(document)
-        return log, log.position, result.sheets
+            if not result.is_whole:
+                return result
+            whole = await in_thread(SheetValues.of, result)
+            self._values.put(key, whole, state, size_bytes=whole.size_bytes)
+        return await in_thread(whole.within, area)
+
+    async def outlines(self, document: Document[Read]) -> tuple[Log, Outlines | None]:
+        """Return a spreadsheet's log, and the outlines at its end if they follow from earlier ones."""
+        log, tree, file = await self.current(document)
+        outlines = None
+        if known := self._outlines.get(document.id):
+            outlines = await self._continue(log, known)
+            # After a save, the file tells more. But reading it is only worth it if the log cannot tell.
+            has_better = outlines is None or outlines.unsure or self._workbooks.remembered(file)
+            if known.saved_position != log.head.position and has_better:
+                outlines = None
+        if outlines is None:
+            sheets = await self._workbooks.outlines(tree, file, log.head.format)
+            outlines = await self._follow(log, Outlines(log.head.position, sheets))
+        if outlines:
+            known = _KnownOutlines(outlines, log.tip.key, log.head.position)
+            size_bytes = len(msgspec.json.encode(outlines.sheets))
+            self._outlines.put(document.id, known, size_bytes=size_bytes)
+        return log, outlines
+
+    async def _continue(self, log: Log, known: _KnownOutlines) -> Outlines | None:
+        later = log.since(known.outlines.position)
+        if later is None or known.key != (later[0].after if later else log.tip.key):
+            return None
+        return await self._follow(log, known.outlines)
+
+    async def _follow(self, log: Log, known: Outlines) -> Outlines | None:
+        async for entry in paced(self._environment, log.since(known.position) or ()):
+            if (following := known.after(entry)) is None:
+                return None
+            known = following
+        return known
+
+    async def exact_outlines(self, document: Document[Read]) -> tuple[Log, Outlines]:
+        """Like `outlines`, by having the child process apply all logged changes."""
+        await self.save(document.id)
+        log, tree, file = await self.current(document)
+        if log.is_saved:
+            sheets = await self._workbooks.outlines(tree, file, log.head.format)
+        else:
+            log, result = await self.workbook(document)
+            sheets = result.sheets
+        return log, Outlines(log.position, sheets)
 
     async def readings(self, document: Document[Read]) -> list[Reading]:
         """Return the readings of a CSV file, or [] if it is Unicode or cannot be opened."""
@@ -197,15 +274,29 @@ class Sheets:
     async def current(self, document: Document[Read]) -> tuple[Log, Tree[Read], Entry]:
         """Return a spreadsheet's log, and the file to which its unsaved changes apply."""
         row = self._documents.row(document.id)
-        await self._ensure(row)
         for _ in range(_MAX_READS):
-            log = await Log.load(self._environment, row)
+            try:
+                log = await self._load(row)
+            except NoSuchDocument:
+                await self._ensure(row)
+                log = await self._load(row)
             tree = self.trees.tree(log.address.owner)
             _, file = await tree.find_id(log.address.entry_id)
             if file.etag == log.head.etag:
                 return log, tree, file
             await self.save(document.id, 0)
         raise Unavailable("the file is being replaced")
+
+    async def _load(self, row: Row) -> Log:
+        """Like `Log.load`, but read only the entries that this process has not seen."""
+        log = None
+        if known := self._logs.get(row.name):
+            with suppress(Conflict):
+                await (copy := known.copy()).catch_up()
+                log = copy
+        log = log or await Log.load(self._environment, row)
+        self._logs.put(row.name, log, size_bytes=log.size_bytes)
+        return log
 
     @retry_on_conflict
     async def _ensure(self, row: Row) -> None:
@@ -239,7 +330,7 @@ class Sheets:
         row = self._documents.row(document_id)
         async with self.turn(document_id, "save"):
             await follow(self.trees, row)
-            log = await Log.load(self._environment, row)
+            log = await self._load(row)
             position = log.position if position is None else position
             for _ in range(_MAX_STEPS):
                 saver = await Saver.read(self.trees, self._workbooks, log)
@@ -247,6 +338,15 @@ class Sheets:
                     break
                 await log.catch_up()
             return log
+
+    async def write_script_values(self, document_id: str) -> bool:
+        """See `ScriptValues`."""
+        with suppress(NoSuchDocument, NotEditable, NoSuchEntry):
+            log = await self._load(self._documents.row(document_id))
+            if any(each.is_by_script for each in log.unsaved):
+                saved = await self.save(document_id, log.position)
+                return saved.head.position > log.head.position
+        return False
 
     @retry_on_conflict
     async def request_cleaning(self, document_id: str) -> None:
@@ -267,7 +367,7 @@ class Sheets:
         if head.position != tip.value.position:
             # The edits can have to wait: for space, for a lock, or for their file to leave the trash.
             with suppress(NotEditable, NoSuchEntry):
-                if idle_s < delay_s or (await self.save(document_id)).is_saved:
+                if idle_s < _pause_s(head) or (await self.save(document_id)).is_saved:
                     return now + delay_s
             return now + min(max(idle_s / 10, delay_s), _LONGEST_PAUSE_S)
         if idle_s < KEPT_S:
@@ -303,6 +403,8 @@ class SheetHistoryDeletion(HistoryDeletion):
         await super().delete(tree, file_id)
         mark = await tree.row.get(MARKS[file_id])
         if mark and mark.sheet:
+            # Later, this save would make a version of the values that the script has replaced.
+            await tree.storage.common.offered(ScriptValues).write_script_values(mark.document_id)
             row = self._documents.row(mark.document_id)
             document, head = await row.read_many((HEAD, SHEET))
             if head.value and document.value and document.value.address == (tree.user, file_id):

@@ -10,7 +10,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from functools import cache, partial
 from io import BytesIO
@@ -58,6 +58,7 @@ from penncloud.services.sheets.xlsx.worksheet import (
     StoredCell,
     WorkbookContext,
     Worksheet,
+    shortest,
 )
 
 _ORDER: Final = ("sheets", "functionGroups", "externalReferences", "definedNames", "calcPr")
@@ -66,6 +67,7 @@ _FILTER_NAME: Final = "_xlnm._FilterDatabase"
 _MAX_NAME_LENGTH: Final = 31
 # Without "(", because a function can stand for a LAMBDA.
 _READS_STYLES: Final = re.compile(r"CELL|ISDATE", re.IGNORECASE)
+_VOLATILE: Final = re.compile(r"\b(NOW|TODAY|RAND(ARRAY|BETWEEN)?)\b", re.IGNORECASE)
 _METADATA: Final = (
     "metadataTypes",
     "metadataStrings",
@@ -188,6 +190,9 @@ class Book:
         """Return whether our formula engine has calculated every sheet, and no cell was edited since."""
         return all(each.edits == set() for each in self.sheets)
 
+    def sheet_name(self, sheet_id: int) -> str:
+        return next((each.name for each in self.sheets if each.id == sheet_id), "")
+
     def table(self, name: str) -> Table | None:
         return next((each for each in self._tables if each.name.lower() == name.lower()), None)
 
@@ -236,7 +241,7 @@ class Book:
 
         return is_range
 
-    def apply(self, operations: list[model.Operation]) -> None:
+    def apply(self, operations: Iterable[model.Operation]) -> None:
         for each in operations:
             is_shift = isinstance(each, model.Insert | model.Delete)
             continues_series = is_shift and self._shifts and each.sheet == self._shifts[0].sheet
@@ -338,6 +343,8 @@ class Book:
         cell.is_result = content.result and not content.f
         if isinstance(content.v, int) and abs(content.v) > 2**53:
             cell.value = str(content.v)  # As a number, it would lose digits.
+        elif isinstance(content.v, float):
+            cell.value = shortest(content.v)  # as when the file is read again
         if not content.f:
             return cell
         tokens = formulas.tokenize(content.f)
@@ -676,6 +683,7 @@ class Book:
             tables = [each for each in self._tables if each.sheet is sheet]
             outline.tables = [each.end() for each in tables if not each.has_totals]
             outline.tables += ends_with_totals(sheet, tables, height)
+            outline.is_plain = not tables and not sheet.formulas()
             result.append(outline)
         return result
 
@@ -732,6 +740,10 @@ class Book:
         if reduced is None and self._has_formula_with(_READS_STYLES):
             workbook.styles = self._read_styles()
         return workbook
+
+    def may_be_volatile(self) -> bool:
+        """Return whether calculating again could give other results, as with the time or random numbers."""
+        return self._has_formula_with(_VOLATILE)
 
     def _has_formula_with(self, pattern: re.Pattern[str]) -> bool:
         """Return whether a pattern occurs in the formula of a cell or name."""

@@ -14,7 +14,7 @@ from penncloud.services.base.records import Span
 from penncloud.services.base.rights import Read
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.home.favourites import FAVOURITES, Favourites
-from penncloud.services.files.home.latest import with_edits
+from penncloud.services.files.home.latest import with_edits, with_script_values
 from penncloud.services.files.home.places import Shared
 from penncloud.services.files.home.team_lookups import Found, find_in_team, find_team_folders
 from penncloud.services.files.home.transfer_records import StillRunning
@@ -141,6 +141,8 @@ class DavFiles(ResourceTree[File]):
         entry = await self.home.lookup(path, self._shared)
         if self._needs.content:
             entry = await with_edits(self.home, entry)
+        elif self._needs.is_change:
+            entry = await with_script_values(self.home, entry)
         return File.at(path, entry)
 
     async def _read_shared(self, mounts: Mapping[str, str]) -> Shared:
@@ -396,3 +398,7 @@ class DavFiles(ResourceTree[File]):
         """
         entry = file.entry
         return Item(entry.folder, entry.name, entry.version if self.is_conditional else None)
+
+
+async def _room_of(trees: Trees, owner: str) -> Usage:
+    return await Space(trees.tree(owner)).room()

@@ -6,6 +6,7 @@ from base64 import b64encode
 from penncloud.services.files.documents.access import User
 from penncloud.services.files.feature import FilesFeature
 from penncloud.services.files.home.addresses import Address
+from penncloud.services.files.home.latest import with_edits
 from penncloud.web.core.request import SESSION_COOKIE
 from tests.rights.sockets import SocketClient
 from tests.web.files.documents.case import DocumentCase, Editor
@@ -111,6 +112,9 @@ class SheetCase(DocumentCase):
         return self.request(
             user, f"{method} /api/v1/cells?path=/Lab/{name}&{query} {body}", **headers
         )
+
+    def downloaded(self, name="a.csv"):
+        return self.content(self.do(with_edits(self.home, self.entry(name))))
 
     def unsaved_news(self, user):
         news = self.do(self.cloud.notifications.news(user))

@@ -61,7 +61,7 @@ class CellTests(SheetCase):
             self.cells("POST", "", [["Cy", 1]], **{"idempotency-key": key}).json for key in "aab"
         ]
         self.assertEqual([each["range"][-5:] for each in answers], ["A4:B4", "A4:B4", "A5:B5"])
-        self.assertEqual(self.content().decode(), TABLE + "Cy,1\nCy,1\n")
+        self.assertEqual(self.downloaded().decode(), TABLE + "Cy,1\nCy,1\n")
 
     def test_other_rows_with_a_used_key_are_refused(self):
         first, second = (self.cells("POST", "", [[x]], **{"idempotency-key": "a"}) for x in "AB")
@@ -83,7 +83,7 @@ class CellTests(SheetCase):
         requests = [append(cloud, f"n{each}") for each in range(25) for cloud in clouds]
         chance.shuffle(requests)
         answers = set(self.do(gather(requests)))
-        lines = self.content().decode().split()
+        lines = self.downloaded().decode().split()
         self.assertEqual((len(answers), len(lines)), (25, 28))
         for name, written in answers:
             self.assertEqual(lines[int(written.rpartition("B")[2]) - 1], f"{name},1")
@@ -104,7 +104,7 @@ class TotalsTests(SheetCase):
         self.assertEqual(self.append(["Cy", 100], ["Di", 200]), "Sums!A10:B11")
         self.assertEqual(self.append(["Ed", 400]), "Sums!A12:B12")
         self.assertEqual([self.read("Sums!B13"), self.read("Sums!F1")], [[[before + 700]]] * 2)
-        tables = workbooks.read(self.content(self.entry("b.xlsx"))).tables
+        tables = workbooks.read(self.downloaded("b.xlsx")).tables
         self.assertEqual([x.range for x in tables if x.has_totals], [(6, 0, 12, 2)])
 
     def test_rows_go_above_plain_totals_and_get_the_formulas_of_the_rows_before(self):

@@ -147,7 +147,7 @@ class EditingTests(SheetCase):
         self.assertEqual(self.cells("GET").json["values"], [["a", "b"], ["c", "Kęty"]])
         for each in ("only ASCII", "ę"):
             self.cells("PUT", "range=B2", [[each]])
-        self.assertEqual(self.content(), "a;b\nc;ę\n".encode("cp1250"))
+        self.assertEqual(self.downloaded(), "a;b\nc;ę\n".encode("cp1250"))
         self.assertEqual(self.load().json["workbook"]["sheets"][0]["cells"][1], ["c", "ę"])
         self.put("Käse".encode())
         self.assertEqual(self.cells("GET").json["values"], [["Käse"]])
@@ -372,9 +372,11 @@ class LifecycleTests(SheetCase):
         self.patch(saving, "KEPT_BYTES", 1000)
         for each in range(7):
             self.cells("PUT", "range=A1", [[each]])
+            self.downloaded()
         self.assertEqual(self.log(), [5, 6, 7])
         self.request("ann", "POST /file/storage/delete-versions a=1")
         self.cells("PUT", "range=A1", [["last"]])
+        self.downloaded()
         self.assertEqual(self.log(), [8])
         self.run_jobs_after(KEPT_S + 1)
         self.assertEqual(self.log(), [])
