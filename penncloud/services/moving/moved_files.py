@@ -25,7 +25,7 @@ from penncloud.platform.i18n import message_of, tr
 from penncloud.platform.scheduling.awaiting import next_or_none
 from penncloud.platform.scheduling.long_work import Pace
 from penncloud.platform.stored import keep_unknown
-from penncloud.services.base.blobs import INLINE_BYTES, BlobDamaged, UploadExpired
+from penncloud.services.base.blobs import CHUNK_BYTES, INLINE_BYTES, BlobDamaged, UploadExpired
 from penncloud.services.base.rights import Manage
 from penncloud.services.common import Common
 from penncloud.services.files.documents.comments.rows import THREADS
@@ -42,9 +42,11 @@ from penncloud.services.files.tree.entries import (
     if_exists,
     storable_name,
 )
+from penncloud.services.files.tree.path_hints import UploadHint
 from penncloud.services.files.tree.paths import UPLOAD
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.writing.editing import Editor
+from penncloud.services.files.writing.unread_uploads import create_unread, read_hint
 from penncloud.services.files.writing.uploads import FileOptions, Uploads, find_uploaded
 from penncloud.services.formats.ledger import Ledger, Tally
 from penncloud.services.formats.sources import Skipped, Unreadable
@@ -154,6 +156,8 @@ class MovedFiles:
         self._pace = Pace(common.environment)
         self._folder_lock = DeferredLock()
         self._recent_folders: dict[tuple[str, ...], str] = {}  # their ids, by old path
+        # The recent folders that no import had before this one, see `_add_unread`.
+        self._new_folders: dict[tuple[str, ...], UploadHint] = {}
         self._is_refused: bool | None = None
         self._top = ROOT
 
@@ -278,11 +282,38 @@ class MovedFiles:
         return (await ensure_team_folder(self._tree)).id
 
     async def _take(self, old: OldFile) -> Tally:
-        if await self._add(old):
-            return Tally(added=1, size=old.size)
+        async with aclosing(Content(old, self._ledger)) as content:
+            if await self._add_unread(old, content) or await self._add(old, content):
+                return Tally(added=1, size=old.size)
         return Tally(present=1, size=old.size)
 
-    async def _add(self, old: OldFile) -> bool:
+    async def _add_unread(self, old: OldFile, content: Content) -> bool:
+        """A fast path for a small file in a new folder, which has no marks or files yet that could be read.
+
+        Return False, and change nothing, unless the file is added. Without it, an import of small files sends
+        twice as many requests.
+        """
+        folder = tuple(old.path[:-1])
+        hint = self._new_folders.get(folder)
+        if hint is None or old.namesakes or old.size >= CHUNK_BYTES:
+            return False
+        if (whole := await content.peek(CHUNK_BYTES)) is None:
+            return False
+        key, name = self._file_key(old), self._name_here(old.path[-1])
+        upload_id, time = digest_of(key, old.state), old.modified
+        entry = await create_unread(
+            self._tree, hint, name, whole, upload_id, modified=time, created=time
+        )
+        if entry is None:
+            self._new_folders.pop(folder, None)
+            return False
+        self._report_name(old.path, entry.name)
+        sha256 = content.sha256.hexdigest()
+        mark = MovedFile(entry.id, entry.blob.id, sha256, time, (old.state,))
+        await self._marks.put(FILES[key], mark)
+        return True
+
+    async def _add(self, old: OldFile, content: Content) -> bool:
         """Import a new or changed file, and record that it was. Return whether content was stored."""
         key = self._file_key(old)
         mark = await self._marks.get(FILES[key])
@@ -301,9 +332,8 @@ class MovedFiles:
             # The last import has ended between the file and its mark.
             sha256 = await self._own_sha256(entry)
         else:
-            async with aclosing(Content(old, self._ledger)) as content:
-                entry, is_added = await self._copy(old, content, upload_id, mark, earlier)
-                sha256 = content.sha256.hexdigest()
+            entry, is_added = await self._copy(old, content, upload_id, mark, earlier)
+            sha256 = content.sha256.hexdigest()
         if entry:
             copied = (mark.blob, *mark.versions) if mark else ()
             kept = tuple(x.blob.id for x in await self._tree.versions(entry) if x.blob.id in copied)
@@ -405,9 +435,7 @@ class MovedFiles:
     ) -> Entry | None:
         """Store content and return the new file. If it turns out to have the known hash, store nothing."""
         uploads = Uploads(tree)
-        head = b""
-        while len(head) <= INLINE_BYTES and (piece := await content.next()):
-            head += piece
+        head = await content.head(INLINE_BYTES)
         if len(head) <= INLINE_BYTES:
             if content.sha256.hexdigest() == known_sha256:
                 return None
@@ -463,17 +491,18 @@ class MovedFiles:
                 folder_id = await self._subfolder(folder_id, path[:end], modified)
             if len(self._recent_folders) == _RECENT_FOLDERS:
                 self._recent_folders.clear()
+                self._new_folders.clear()
             self._recent_folders[tuple(path)] = folder_id
             return folder_id
 
     async def _subfolder(self, parent_id: str, path: Sequence[str], modified: float | None) -> str:
         name = self._name_here(path[-1])
         entry = await self._claim_name(parent_id, name)
+        mark = await self._marks.get(CONTAINERS[self._key(path)])
         if entry and await self._can_merge(entry):
             is_merged = bool((await self._tree.list(entry.id, limit=1)).entries)
         else:
-            mark = await self._marks.get(CONTAINERS[self._key(path)]) if entry else None
-            if mark and await self._entry(mark.id):  # Another run has just created it.
+            if entry and mark and await self._entry(mark.id):  # Another run has just created it.
                 return mark.id
             if entry:
                 name = await self._tree.distinct_name(parent_id, name, "folder")
@@ -487,6 +516,8 @@ class MovedFiles:
             operations.append(self._folder_times[entry.id].put(modified))
         await self._marks.mutate(operations)
         self._report_name(path, entry.name)
+        if not (mark or is_merged) and (hint := await if_exists(read_hint(self._tree, entry.id))):
+            self._new_folders[tuple(path)] = hint
         return entry.id
 
     async def _claim_name(self, folder_id: str, name: str) -> Entry | None:
@@ -547,15 +578,17 @@ class Content:
 
     def __init__(self, old: OldFile, ledger: Ledger) -> None:
         self._old = old
-        self._pieces = old.read()
+        self._pieces: AsyncIterator[bytes] | None = None
         self._ledger = ledger
-        self._compared: AsyncGenerator[bytes] | None = None
+        self._repeated: AsyncGenerator[bytes] | None = None
         self.sha256 = hashlib.sha256()
 
     async def next(self) -> bytes:
         """Return the next piece, which is empty at the end."""
-        if self._compared and (piece := await next_or_none(self._compared)):
+        if self._repeated and (piece := await next_or_none(self._repeated)):
             return piece
+        if self._pieces is None:
+            self._pieces = self._old.read()
         async for piece in self._pieces:
             if piece:
                 # A migration aborts a run that reports no progress for hours.
@@ -564,6 +597,24 @@ class Content:
                 self.sha256.update(piece)
                 return piece
         return b""
+
+    async def peek(self, max_bytes: int) -> bytes | None:
+        """Return the whole content, or None if it is larger. `next` then starts over."""
+        head = await self.head(max_bytes)
+
+        async def again() -> AsyncGenerator[bytes]:
+            yield head
+
+        self._repeated = again()
+        return head if len(head) <= max_bytes else None
+
+    async def head(self, min_bytes: int) -> bytes:
+        """Return more than so many bytes, or all that are left."""
+        pieces, size = [], 0
+        while size <= min_bytes and (piece := await self.next()):
+            pieces.append(piece)
+            size += len(piece)
+        return b"".join(pieces)
 
     async def equals(self, read: Callable[[int | None], AsyncGenerator[bytes]]) -> bool:
         """Compare the content with a local file, without storing it. `read(n)` yields that file's bytes.
@@ -589,11 +640,11 @@ class Content:
                         yield each
             yield piece
 
-        self._compared = again()
+        self._repeated = again()
         return not piece and not ahead
 
     async def aclose(self) -> None:
-        for each in (self._compared, self._pieces):
+        for each in (self._repeated, self._pieces):
             if isinstance(each, AsyncGenerator):
                 await each.aclose()
 

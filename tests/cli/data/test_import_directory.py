@@ -130,7 +130,7 @@ class CopyingTests(DirectoryCase):
         for name, spy in spies.items():
             self.patch(table, name, spy)
         self.command()
-        self.assertLess(sum(each.call_count for each in spies.values()), 100 * 10)
+        self.assertLess(sum(each.call_count for each in spies.values()), 100 * 5)
 
     def test_a_missing_mount_is_no_success(self):
         self.assertIn("Nothing was found to import", self.command("--folder=NAS", code=1))
@@ -272,15 +272,30 @@ class ChangeTests(DirectoryCase):
         self.assertIn("deleted: it was moved or deleted during the import", output)
 
     def test_a_folder_that_its_user_deletes_meanwhile_is_created_again(self):
-        self.write({"a/1": b"1", "a/2": b"2", "a/3": b"3"})
+        self.write({"a/1": b"1", "a/2": bytes(2**20), "a/3": b"3", "b/1": b"1", "b/2": b"2"})
+        folders = ["a", "b"]
 
         def delete(name, _):
             if name == "2":
-                self.successResultOf(ensureDeferred(self.home.delete([Item(ROOT, "a")])))
+                item = Item(ROOT, folders.pop(0))
+                self.successResultOf(ensureDeferred(self.home.delete([item])))
 
         self.before_reading(delete)
         self.assertIn("a/2: this folder has been deleted", self.command(code=1))
-        self.assertEqual(self.files(), {"a/3": b"3"})
+        self.assertEqual(self.files(), {"a/3": b"3", "b/2": b"2"})
+
+    def test_a_file_that_its_user_adds_to_the_new_folder_meanwhile_is_kept(self):
+        self.write({"a/1": LARGE[:5000], "a/2": b"2"})
+
+        def add(name, _):
+            if name == "1":
+                folder = self.successResultOf(ensureDeferred(self.home.lookup(["a"])))
+                self.successResultOf(ensureDeferred(self.home.create_file(folder.id, "1", b"mine")))
+
+        self.before_reading(add)
+        self.command()
+        self.assertEqual(self.files(), {"a/1": b"mine", "a/1 (2)": LARGE[:5000], "a/2": b"2"})
+        self.assert_settled()
 
     def test_a_link_or_pipe_that_takes_the_place_of_an_item_is_not_read(self):
         self.write({"home/a/x": b"mine", "home/y": b"mine", "home/z": b"", "other/x": b"not mine"})

@@ -330,7 +330,7 @@ class Uploads:
             TREE.if_version(tree_version),
             *uploaded.publish_operations(),
             *file.operations,
-            *(self._marks.put(upload_id, upload) if upload_id else ()),
+            *self.mark_operations(upload_id, upload),
             *if_name_unchanged(folder.id, name, replaced),
             *put_entry(entry, replaced),
             *add_to_sizes(*sizes, now=now),
@@ -352,6 +352,10 @@ class Uploads:
         if file.is_typed or file.guards_version:
             return False
         return await self._tree.blobs.is_equal(replaced.blob, content, uploaded.content)
+
+    def mark_operations(self, upload_id: str, upload: UploadedFile) -> list[SubOperation]:
+        """Return the operations that record an upload with an id, and that fail for a repeated one."""
+        return self._marks.put(upload_id, upload) if upload_id else []
 
     async def save(
         self, entry: Entry, blob: NewBlob, operations: Sequence[SubOperation], upload: UploadedFile
