@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Any, Final, cast
 
@@ -16,7 +16,8 @@ from penncloud.services.cloud import Cloud
 from penncloud.services.migrations.old_data import is_converted
 from penncloud.store.client.cluster_table import DEFAULT_DEADLINE_S
 from penncloud.store.client.store_table import StoreTable
-from penncloud.store.table import StorageFailed, Table, Unavailable
+from penncloud.store.joint_writer import JointWriter, Put
+from penncloud.store.table import MutationResult, StorageFailed, SubOperation, Table, Unavailable
 
 _REQUESTS: Final = (
     *("get", "get_many", "get_with_ranges", "scan", "row_stamps"),
@@ -47,7 +48,7 @@ def is_converting(table: Table) -> bool:
     return isinstance(table, WaitingTable) and table.is_converting
 
 
-class WaitingTable:
+class WaitingTable(JointWriter):
     """A table whose requests wait, within their deadlines, until `prepare` has succeeded once.
 
     If it fails, the next request calls it again. Those that wait get its error, except StorageFailed: with a
@@ -70,6 +71,17 @@ class WaitingTable:
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._table, name)
+
+    def may_write_jointly(self, row: bytes) -> bool:
+        table = self._table
+        return self._is_prepared and isinstance(table, JointWriter) and table.may_write_jointly(row)
+
+    async def write_jointly(
+        self, new: Put, row: bytes, operations: Sequence[SubOperation]
+    ) -> MutationResult | None:
+        if self._is_prepared and isinstance(self._table, JointWriter):
+            return await self._table.write_jointly(new, row, operations)
+        return None
 
     async def _request(self, name: str, *arguments: Any, **options: Any) -> Any:
         if not self._is_prepared:

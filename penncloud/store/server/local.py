@@ -124,6 +124,7 @@ class LocalStorage(StorageNeighbour):
         if is_full or not (_has_wire_types(new) and _has_wire_types(mutation)):
             return succeed(Busy(RETRY_MS))
         reply, respond = self._expect(mutation, self._clock.seconds())
+        self.router.counts["mutate"] += 1
         self.router.joint_writes.write(new, mutation, respond)
         return reply
 
