@@ -202,6 +202,29 @@ class ChangeTests(JobsCase):
         self.change(writer.jobs, writer.connection)
         self.assertEqual(writer.connection.calls, {"get": 1, "mutate": 1})
 
+    def test_requests_for_many_keys_are_stored_together(self):
+        keys = [f"user{number:02}" for number in range(72)]
+        self.do(self.jobs.schedule(KIND, keys[0], 100))
+        self.do(self.jobs.schedule(KIND, keys[1], 1000))
+        writer = Server(self, "smtp-1", [])
+        self.do(writer.jobs.prepare_changes(KIND, keys))
+        for key in keys:
+            self.do(writer.jobs.expect_change(KIND, key))
+        self.assertEqual(writer.connection.calls, {"get_many": 2, "mutate": 2})
+        self.serve()
+        self.advance(2000)
+        runs = sorted((key, at // 100) for _, key, at in self.runs)
+        self.assertEqual(
+            runs, [(keys[0], 1), (keys[1], 3), (keys[1], 10), *((x, 3) for x in keys[2:])]
+        )
+
+    def test_request_that_fails_together_with_others_is_stored_alone(self):
+        self.table.is_row_unavailable = lambda row: row == KIND.row
+        self.do(self.jobs.prepare_changes(KIND, ["ann", "bob"]))
+        self.table.is_row_unavailable = lambda row: False
+        self.change(self.jobs)
+        self.assertIsNotNone(self.job("ann"))
+
     def test_the_job_is_stored_before_the_change(self):
         self.table.mutations_left = 1
         change = self.jobs.mutate(

@@ -17,6 +17,7 @@ import contextlib
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from functools import cached_property
+from itertools import chain
 from typing import Final
 
 import msgspec
@@ -27,6 +28,7 @@ from penncloud.platform.cache import ENTRY_BYTES, Cache
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n.encoding import decode_worded
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.platform.scheduling.wall_clock import is_ahead, is_pending
 from penncloud.platform.stored import Stored
 from penncloud.services.base.jobs.retention import ClockRecord, Retention
@@ -56,6 +58,8 @@ MAX_REQUESTS: Final = 8
 RUNS_PER_KIND: Final = 2
 _MAX_REMEMBERED: Final = 20_000
 _MAX_ATTEMPTS: Final = 16
+# The change of a job takes up to seven of a mutation's 256 sub-operations.
+_REQUESTED_AT_ONCE: Final = 36
 # How long a user's change waits for the row of its job.
 _REQUEST_DEADLINE_S: Final = 2.0
 
@@ -250,6 +254,28 @@ class Jobs:
         """
         await self._share_request(kind, key, MARGIN_S)
 
+    async def prepare_changes(self, kind: JobKind, keys: Iterable[str]) -> None:
+        """Store the requests of `expect_change` for many keys in few mutations, so that it finds them.
+
+        After a failure, `expect_change` stores what is missing. For many members of a list, this saves a
+        fifth of a delivery's CPU time.
+        """
+        row = self._row(kind).with_deadline(_REQUEST_DEADLINE_S)
+        missing = (key for key in keys if not self._is_requested(kind, key, MARGIN_S))
+        for some in chunks(missing, _REQUESTED_AT_ONCE):
+            request = _Request(kind, self._now(), MARGIN_S, kind.delay_s)
+            try:
+                slots = await row.read_many([_JOBS[key] for key in some])
+                jobs = [request.added_to(each.value_or(Job())) for each in slots]
+                if operations := [*chain(*map(_replacement, some, slots, jobs, strict=True))]:
+                    await row.mutate(operations)
+            except Conflict:
+                continue
+            except Unavailable, StorageFailed:
+                return
+            for key, job in zip(some, jobs, strict=True):
+                self._requested.put((kind.name, key), request.time_in(job))
+
     async def report_change(self, kind: JobKind, key: str) -> None:
         """Request a job run within `kind.delay_s`, to process a change that the caller has already stored.
 
@@ -259,10 +285,14 @@ class Jobs:
         """
         await self._share_request(kind, key, 0.0)
 
+    def _is_requested(self, kind: JobKind, key: str, margin_s: float) -> bool:
+        at = self._requested.get((kind.name, key)) or 0.0
+        return is_pending(at, self._now() + margin_s, kind.delay_s)
+
     async def _share_request(self, kind: JobKind, key: str, margin_s: float) -> None:
-        name = kind.name, key
-        if is_pending(self._requested.get(name) or 0.0, self._now() + margin_s, kind.delay_s):
+        if self._is_requested(kind, key, margin_s):
             return
+        name = kind.name, key
         try:
             at = await self._request(kind, key, margin_s, kind.delay_s, _REQUEST_DEADLINE_S)
         except (Unavailable, StorageFailed) as error:
@@ -351,16 +381,9 @@ class Jobs:
         row, column = self._row(kind).with_deadline(deadline_s), _JOBS[key]
         stored = Slot(column, None) if is_likely_new else await row.read(column)
         for _ in range(_MAX_ATTEMPTS):
-            old = stored.value_or(Job())
-            new = change(old)
-            if new == old:
+            new = change(stored.value_or(Job()))
+            if not (operations := _replacement(key, stored, new)):
                 return new
-            operations: list[SubOperation] = [stored.if_unchanged()]
-            if old.due is not None:
-                operations += (each.delete() for each in (column, *_index_columns(key, old)))
-            if new.due is not None:
-                summary = Job(failures=new.failures, lease=new.lease)
-                operations += column.put(new), *(x.put(summary) for x in _index_columns(key, new))
             try:
                 await row.mutate(operations)
             except Conflict as conflict:
@@ -386,25 +409,55 @@ class Jobs:
 
         Return the time of the run.
         """
-        now = self._now()
+        request = _Request(kind, self._now(), earliest_s, latest_s)
+        job = await self.change(
+            kind, key, request.added_to, deadline_s, is_likely_new=is_likely_new
+        )
+        return request.time_in(job)
 
-        def suitable(job: Job) -> list[float]:
-            is_pausing = job.again is not None and job.lease is None and not job.failures
-            if kind.paces_itself and is_pausing and earliest_s == 0 < latest_s:
-                return [now]  # Not `again`, which an earlier run would replace.
-            return [at for at in job.requests if now + earliest_s <= max(at, now) <= now + latest_s]
 
-        def add(job: Job) -> Job:
-            if suitable(job):
-                return job
-            requests = sorted((*job.requests, now + latest_s))
-            if len(requests) > MAX_REQUESTS:
-                # Drop the request that is closest to its successor. That delays a run the least.
-                del requests[min(range(MAX_REQUESTS), key=lambda i: requests[i + 1] - requests[i])]
-            return msgspec.structs.replace(job, requests=tuple(requests))
+@frozen
+class _Request:
+    """A request for a run from `earliest_s` to `latest_s` after `now`."""
 
-        job = await self.change(kind, key, add, deadline_s, is_likely_new=is_likely_new)
-        return max(suitable(job), default=now + latest_s)
+    kind: JobKind
+    now: float
+    earliest_s: float
+    latest_s: float
+
+    def added_to(self, job: Job) -> Job:
+        if self._suitable(job):
+            return job
+        requests = sorted((*job.requests, self.now + self.latest_s))
+        if len(requests) > MAX_REQUESTS:
+            # Drop the request that is closest to its successor. That delays a run the least.
+            del requests[min(range(MAX_REQUESTS), key=lambda i: requests[i + 1] - requests[i])]
+        return msgspec.structs.replace(job, requests=tuple(requests))
+
+    def time_in(self, job: Job) -> float:
+        """Return the time of the run, given the job to which the request was added."""
+        return max(self._suitable(job), default=self.now + self.latest_s)
+
+    def _suitable(self, job: Job) -> list[float]:
+        now, earliest_s, latest_s = self.now, self.earliest_s, self.latest_s
+        is_pausing = job.again is not None and job.lease is None and not job.failures
+        if self.kind.paces_itself and is_pausing and earliest_s == 0 < latest_s:
+            return [now]  # Not `again`, which an earlier run would replace.
+        return [at for at in job.requests if now + earliest_s <= max(at, now) <= now + latest_s]
+
+
+def _replacement(key: str, stored: Slot[Job], new: Job) -> list[SubOperation]:
+    """Return the operations that replace a job and its index entries, or none if it stays the same."""
+    old = stored.value_or(Job())
+    if new == old:
+        return []
+    operations: list[SubOperation] = [stored.if_unchanged()]
+    if old.due is not None:
+        operations += (each.delete() for each in (stored.column, *_index_columns(key, old)))
+    if new.due is not None:
+        summary = Job(failures=new.failures, lease=new.lease)
+        operations += stored.column.put(new), *(x.put(summary) for x in _index_columns(key, new))
+    return operations
 
 
 def _due_jobs(records: Records[Position, Job]) -> list[DueJob]:

@@ -43,7 +43,7 @@ from penncloud.services.mail.mailbox.apart import KEYWORDS, MUTED, with_category
 from penncloud.services.mail.mailbox.folders import INBOX, JUNK, TRASH, NoSuchFolder
 from penncloud.services.mail.mailbox.mailbox import Mailbox, OpenMailbox
 from penncloud.services.mail.mailbox.references import mailbox_reference
-from penncloud.services.mail.mailbox.row import MailboxClosed
+from penncloud.services.mail.mailbox.row import MAINTENANCE, MailboxClosed
 from penncloud.services.mail.mailbox.sent_records import SentRecords, address_digest
 from penncloud.services.mail.message import contents
 from penncloud.services.mail.message.invitation import calendar_text
@@ -230,6 +230,7 @@ class LocalDelivery:
         if len(owners) == 1:
             await deliver(owners[0])
         else:
+            await self._common.jobs.prepare_changes(MAINTENANCE, owners)
             slots = DeferredSemaphore(_CONCURRENT_DELIVERIES)
 
             async def deliver_in_turn(owner: str) -> None:

@@ -125,7 +125,10 @@ class Threads:
 
         A draft stays below the message that it answers while its author edits the subject.
         """
-        ancestors, topic = self.ancestors(summary), topic_of(summary.subject)
+        ancestors = self.ancestors(summary)
+        if not (ancestors or self._ticket_threads):
+            return _new_thread(summary, id_)
+        topic = topic_of(summary.subject)
         is_automatic = summary.report or is_automatic_reply(summary.headers)
         if ancestors and (is_draft or is_automatic or not topic):
             return ancestors[0].thread
