@@ -168,8 +168,6 @@ class SmtpClientState:
     on_unexpected = _alias("_failresponse")
     authenticator = _alias("_authinfo")
     is_encrypted = _alias("_tlsMode")
-    # Without it, `sentMail` is not called.
-    sender = _alias("_from")
 
 
 # -- TLS --------------------------------------------------------------------------------------------

@@ -1,4 +1,4 @@
-"""SMTP client: sends one message to one server (RFC 5321).
+"""SMTP client: sends messages to one server (RFC 5321).
 
 Twisted's `ESMTPClient` leads the conversation; docs/decisions/twisted-mail.md lists what is changed in it.
 Each recipient gets a reply of its own, and each step has the timeout of RFC 5321, 4.5.3.2.
@@ -44,6 +44,8 @@ from penncloud.smtp.data import DataEncoder
 Extensions = Mapping[str, Sequence[str]]
 
 MAX_REPLY_LINES = 100
+# Some providers ask for no more.
+MAX_MESSAGES_PER_SESSION = 100
 _MAX_REPLY_CHARS = 500
 # Bytes of a command without its CRLF (RFC 5321, 4.5.3.1.4).
 _MAX_COMMAND_BYTES = 510
@@ -169,7 +171,7 @@ class _Path(smtp.Address):
 
 
 class ClientSession(SmtpClientState, smtp.ESMTPClient):
-    """Connection to a server. Call `send` once, as soon as it is connected.
+    """Connection to a server. Call `send` or `transact` as soon as it is connected.
 
     `tls` (IOpenSSLClientConnectionCreator) is used if the server offers STARTTLS. `login` has a username
     and a password, which are sent only over TLS. With `requires_tls`, so is the message. Without `uses_ehlo`,
@@ -206,20 +208,40 @@ class ClientSession(SmtpClientState, smtp.ESMTPClient):
         self._announces_esmtp = False
         self._extensions: Extensions = {}
         self._step = "greeting"
+        self._flow = FlowControl()
+        self._sent_messages = 0
+        self._is_closed = False
+        self._reset()
+
+    def _reset(self) -> None:
+        self.is_reusable = False  # The server has taken a message, and waits for the next.
         self._content: Content | None = None
         self._pending: dict[str, _Path] = {}  # recipients that have no reply
         self._accepted: list[str] = []  # in this transaction
+        self._sent_ahead = 0  # commands that are sent already when Twisted comes to them
         self._replies: dict[str, Reply] = {}
         self._outcome: Deferred[Outcome] = Deferred()
-        self._flow = FlowControl()
 
     async def send(self, transaction: Transaction) -> Outcome:
-        """Send the message and close the connection. Network errors become replies with code 0."""
-        self._transaction = transaction
+        """Send a message like `transact`, and close the connection."""
         try:
-            return await self._outcome
+            return await self.transact(transaction)
         finally:
-            # The timeout of the last step still applies if the server does not close the connection.
+            self.close()
+
+    async def transact(self, transaction: Transaction) -> Outcome:
+        """Send the first message, or another one while `is_reusable`. Network errors get the code 0."""
+        self._transaction = transaction
+        if self.is_reusable:
+            self._reset()
+            self.setTimeout(self._timeouts.command)
+            self.smtpState_from(0, b"")
+        return await self._outcome
+
+    def close(self) -> None:
+        # The timeout of the last step still applies if the server does not close the connection.
+        if not self._is_closed:
+            self._is_closed, self.is_reusable = True, False
             self.transport.write(b"QUIT\r\n")
             self.transport.loseConnection()
 
@@ -303,7 +325,7 @@ class ClientSession(SmtpClientState, smtp.ESMTPClient):
         if not self._pending:
             self._outcome.callback(Outcome(self._replies))
             return
-        sender = self.sender = envelope_address(self._transaction.sender, self._extensions)
+        sender = envelope_address(self._transaction.sender, self._extensions)
         content = self._content = self._content or await self._transaction.prepare(self._extensions)
         limit = size_limit(self._extensions)
         if limit is not None and limit < content.size_bytes:
@@ -320,6 +342,12 @@ class ClientSession(SmtpClientState, smtp.ESMTPClient):
         offered = "".join(text for name, text in parameters if name in self._extensions)
         self.expected_codes, self.on_expected = smtp.SUCCESS, self.smtpState_to
         self.sendLine(f"MAIL FROM:<{sender}>{offered}".encode())
+        # With more recipients, each reply decides whether another fits into the transaction.
+        is_single = len(self._pending) == 1 and not self._transaction.is_probe
+        if is_single and "PIPELINING" in self._extensions:  # RFC 2920, 3.1
+            self._write_command(b"RCPT TO:" + smtp.quoteaddr(self._pending[self._group[0]]))
+            self._write_command(b"DATA")
+            self._sent_ahead = 2
 
     def getMailTo(self) -> Iterator[_Path]:
         """Yield recipients until the server's limit is reached. Twisted sends one RCPT at a time."""
@@ -375,12 +403,17 @@ class ClientSession(SmtpClientState, smtp.ESMTPClient):
         else:
             self._refused(code, resp)
 
-    def sentMail(self, code: int, resp: bytes, numOk: int, addresses: Any, log: Any) -> None:
+    def smtpState_msgSent(self, code: int, resp: bytes) -> None:
         for recipient in self._accepted:
             self._replies[recipient] = evolve(self._parse_reply(code, resp), step=self._step)
             del self._pending[recipient]
-        if not self._pending:
-            self._outcome.callback(Outcome(self._replies))
+        if self._pending:
+            super().smtpState_msgSent(code, resp)
+            return
+        if self._step == "end of message" and code in smtp.SUCCESS:
+            self._sent_messages += 1
+            self.is_reusable = self._sent_messages < _message_limit(self._extensions)
+        self._outcome.callback(Outcome(self._replies))
 
     def _run(self, step: str, work: Coroutine[Deferred[Any], Any, None]) -> None:
         """Run a step that reads the message from the store. Until it ends, no reply is expected."""
@@ -404,11 +437,17 @@ class ClientSession(SmtpClientState, smtp.ESMTPClient):
             return
         if self._step != "AUTH" or b" " in line:  # Error messages must not contain the password.
             self._step = line.partition(b" ")[0].decode()
+        self.setTimeout(self._timeouts.data if line == b"DATA" else self._timeouts.command)
+        if self._sent_ahead:
+            self._sent_ahead -= 1
+        else:
+            self._write_command(line)
+
+    def _write_command(self, line: bytes) -> None:
         if line.startswith(b"AUTH PLAIN ") and len(line) > _MAX_COMMAND_BYTES:  # RFC 4954, 4
             line = b"AUTH PLAIN"
         if line.startswith(b"RCPT ") and not self._transaction.sender and "DSN" in self._extensions:
             line += b" NOTIFY=NEVER"  # RFC 3834, 3.3
-        self.setTimeout(self._timeouts.data if line == b"DATA" else self._timeouts.command)
         self.transport.write(line + b"\r\n")
 
     def resetTimeout(self) -> None:
@@ -416,6 +455,8 @@ class ClientSession(SmtpClientState, smtp.ESMTPClient):
 
     def lineReceived(self, line: bytes) -> None:
         line = line.rstrip()
+        if line and self.is_reusable:
+            self.close()  # The server is ending the idle session.
         if not line or self._outcome.called:
             return
         has_code = _REPLY_LINE.match(line)
@@ -432,11 +473,16 @@ class ClientSession(SmtpClientState, smtp.ESMTPClient):
         self._fail("4.5.0", "Reply too long")
 
     def timeoutConnection(self) -> None:
-        self._fail("4.4.2", "Timeout")
+        if self.is_reusable:
+            self.setTimeout(self._timeouts.connect)
+            self.close()
+        else:
+            self._fail("4.4.2", "Timeout")
 
     def connectionLost(self, reason: Failure = connectionDone) -> None:
         super().connectionLost(reason)
-        self.connected = False
+        self.connected = self.is_reusable = False
+        self._is_closed = True
         if reason.check(VerificationError):
             self._fail("4.7.5", "The certificate is not valid: it is for another name")
         elif isinstance(reason.value, SSL.Error):
@@ -515,8 +561,18 @@ def size_limit(extensions: Extensions) -> int | None:
 
 def recipient_limit(extensions: Extensions) -> int | None:
     """Return the number of recipients in one transaction (RFC 9422, 4.2)."""
+    return _named_limit(extensions, "RCPTMAX")
+
+
+def _message_limit(extensions: Extensions) -> int:
+    """Return the number of messages in one session (RFC 9422, 4.1)."""
+    limit = _named_limit(extensions, "MAILMAX") or MAX_MESSAGES_PER_SESSION
+    return min(limit, MAX_MESSAGES_PER_SESSION)
+
+
+def _named_limit(extensions: Extensions, name: str) -> int | None:
     words = extensions.get("LIMITS", ())
-    return _limit(words[words.index("RCPTMAX") + 1 :]) if "RCPTMAX" in words else None
+    return _limit(words[words.index(name) + 1 :]) if name in words else None
 
 
 def _limit(words: Sequence[str]) -> int | None:

@@ -10,7 +10,7 @@ from twisted.internet.defer import Deferred, succeed
 from twisted.mail.relaymanager import MXCalculator
 from twisted.names import dns
 
-from penncloud.platform.addresses import is_public
+from penncloud.platform.addresses import is_public, parse_ip
 from penncloud.platform.config import Smtp
 from penncloud.platform.dns.lookups import DnsClient, LookupFailed, NoSuchName
 from penncloud.platform.dns.resolver import RecordType
@@ -20,6 +20,8 @@ from penncloud.services.formats.addresses import BadAddress, ascii_domain
 
 MAX_HOSTS: Final = 10
 MAX_ADDRESSES: Final = 6
+# A machine that has only IPv6 needs some of its addresses, however many others there are.
+_MAX_IPV6_RESERVED: Final = MAX_ADDRESSES // 2
 _MAX_BAD_HOSTS: Final = 1000
 
 
@@ -116,6 +118,13 @@ class MailRouter(MXCalculator):
                 raise NoRoute("5.4.4", f"{host} has no public address")
         return found
 
+    async def first_addresses(self, host: str) -> list[str]:
+        """Return the beginning of `addresses`, which needs no lookup of IPv6 addresses. Raises NoRoute."""
+        if parse_ip(host):
+            return []
+        found = (await self._query(host, "A"))[: MAX_ADDRESSES - _MAX_IPV6_RESERVED]
+        return list(filter(self._is_allowed, map(str, found)))
+
     async def _look_up(self, host: str) -> list[str]:
         found = await self._query(host, "A")
         try:
@@ -125,8 +134,7 @@ class MailRouter(MXCalculator):
             if not found:
                 raise
             ipv6 = []
-        # A machine that has only IPv6 needs some of these, however many others there are.
-        del found[MAX_ADDRESSES - min(len(ipv6), MAX_ADDRESSES // 2) :]
+        del found[MAX_ADDRESSES - min(len(ipv6), _MAX_IPV6_RESERVED) :]
         found += ipv6
         if not found:
             raise NoRoute("5.1.2", f"{host} has no address")

@@ -35,6 +35,7 @@ from penncloud.services.formats.addresses import BadAddress, ascii_domain
 from penncloud.services.mail.mailbox.marks import TRAINING_JOB
 from penncloud.services.mail.other_accounts.feature import OtherAccountsFeature
 from penncloud.smtp.client import Reply, Transaction
+from penncloud.smtp.idle_sessions import IdleSessions
 from penncloud.smtp.inbound_delivery import InboundDelivery
 from penncloud.smtp.old_server import OldServer
 from penncloud.smtp.other_servers import AccountClient, send_through_account
@@ -126,7 +127,10 @@ class SmtpNode:
         )
         self._other_ports: list[StandbyPort] = []
         self._proxy_port: IListeningPort | None = None
-        self._relay = OutgoingRelay(environment, config, self._dns, table, cluster.domain)
+        self._idle_sessions = IdleSessions()
+        self._relay = OutgoingRelay(
+            environment, config, self._dns, table, cluster.domain, idle=self._idle_sessions
+        )
         self._runner = QueueRunner(
             environment=environment,
             queue=mail.queue,
@@ -294,6 +298,7 @@ class SmtpNode:
             await port.close()
         if self._proxy_port is not None:
             await maybeDeferred(self._proxy_port.stopListening)
+        self._idle_sessions.close()
         await self._server.stop()
         await self._runner.stop()
         if self._registration is not None:

@@ -5,6 +5,10 @@ It claims due items (with a lease, see `services.mail.queue.items`) and processe
 time. If the lease cannot be renewed, the runner stops before the message is committed, and another
 server takes over.
 
+Due items for which no slot is free wait in memory, without a lease, and take the slots that become free. So
+a long queue is not read again for each item. Items that send the same message at the same time share its
+preparation, and release its body together.
+
 After an attempt each recipient has succeeded, failed or is delayed. Delayed recipients stay in the
 queue and are retried at increasing intervals until the message expires. The author is notified of
 failed recipients before they leave the queue, so a crash cannot lose the notification; repeating it
@@ -16,12 +20,13 @@ from __future__ import annotations
 from collections import Counter as Tally
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from random import Random
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 from attrs import define, field
 from prometheus_client import CollectorRegistry, Counter, Gauge
 from twisted.internet.defer import Deferred, DeferredLock
+from twisted.internet.interfaces import IDelayedCall
 from twisted.internet.task import LoopingCall, deferLater
 from twisted.logger import Logger
 from twisted.python.failure import Failure
@@ -31,9 +36,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.monitoring import tracing
 from penncloud.platform.scheduling.wall_clock import ClockWatch
 from penncloud.platform.stored import keep_unknown
-from penncloud.services.base.blobs import BlobDamaged
 from penncloud.services.base.jobs.retention import Retention
-from penncloud.services.mail.message.summary import HEAD_BYTES
 from penncloud.services.mail.queue.items import (
     LIST_KEY_PREFIX,
     RENEW_S,
@@ -46,7 +49,7 @@ from penncloud.services.mail.queue.items import (
 )
 from penncloud.services.mail.sending.delayed import DelayedMail
 from penncloud.services.mail.sending.outbox import Outbox
-from penncloud.services.mail.storage.bodies import Bodies, NoSuchMessage
+from penncloud.services.mail.storage.bodies import REFERENCES_PER_MUTATION, Bodies, NoSuchMessage
 from penncloud.services.mail.trace.recorder import Traced
 from penncloud.services.mail.trace.redaction import without_subject
 from penncloud.smtp.client import Reply, Transaction
@@ -55,6 +58,7 @@ from penncloud.smtp.old_server import OldServer
 from penncloud.smtp.outgoing import OutgoingContent
 from penncloud.smtp.relay import Relay
 from penncloud.smtp.signer import Signer
+from penncloud.smtp.stored_message import StoredMessage
 from penncloud.store.table import Subscription, Unavailable
 
 MAX_ACTIVE_ITEMS: Final = 20
@@ -64,28 +68,64 @@ MAX_ACTIVE_COPIES: Final = 10
 # Due items read per scan of a shard.
 _SCAN_LIMIT: Final = 100
 _SCAN_INTERVAL_S: Final = 30.0
+# Items of one shard that wait in memory.
+_MAX_WAITING: Final = 2 * _SCAN_LIMIT
+# While items wait, most changes are the runner's own. So it collects them for this time before a scan.
+_BUSY_SCAN_S: Final = 0.25
 _RETRY_SCAN_S: Final = 2.0
 # Attempts to record a result, one per second.
 _RECORD_ATTEMPTS: Final = 20
 _STOP_TIMEOUT_S: Final = 10.0
 
 
-class _BusyKeys:
-    """The values of `Item.concurrency_key` that have reached their limit, given the active items."""
+@define
+class _Slots:
+    """Limits the items that are being sent: in all, and for each value of `Item.concurrency_key`."""
 
-    def __init__(self, active: Iterable[str]) -> None:
-        self._tally = Tally(active)
-        copies = sum(count for key, count in self._tally.items() if key.startswith(LIST_KEY_PREFIX))
-        self._is_full_of_copies = copies >= MAX_ACTIVE_COPIES
-        self.is_full = self._tally.total() - copies >= MAX_ACTIVE_ITEMS
+    _keys: dict[str, str] = field(factory=dict)  # by item id
+    _tally: Tally[str] = field(factory=Tally)
+    _copies: int = 0
 
-    def __contains__(self, key: object) -> bool:
-        if self._is_full_of_copies and str(key).startswith(LIST_KEY_PREFIX):
+    @property
+    def is_full(self) -> bool:
+        return len(self._keys) - self._copies >= MAX_ACTIVE_ITEMS
+
+    def is_busy(self, key: str) -> bool:
+        """Return whether the items with a key have reached a limit of their own."""
+        if self._copies >= MAX_ACTIVE_COPIES and key.startswith(LIST_KEY_PREFIX):
             return True
-        return bool(key) and self._tally[str(key)] >= MAX_ACTIVE_ITEMS_PER_DOMAIN
+        return bool(key) and self._tally.get(key, 0) >= MAX_ACTIVE_ITEMS_PER_DOMAIN
 
-    def __bool__(self) -> bool:
-        return any(each in self for each in self._tally)
+    def take(self, item_id: str, key: str) -> None:
+        self._keys[item_id] = key
+        self._tally[key] += 1
+        self._copies += key.startswith(LIST_KEY_PREFIX)
+
+    def free(self, item_id: str) -> None:
+        """Free an item's slot, if it has one."""
+        if (key := self._keys.pop(item_id, None)) is not None:
+            self._tally[key] -= 1
+            if not self._tally[key]:
+                del self._tally[key]
+            self._copies -= key.startswith(LIST_KEY_PREFIX)
+
+
+class _Waiting(NamedTuple):
+    """A due item as it was read. If it has changed since, the claim fails."""
+
+    item: Item
+    version: int
+    shard: int
+    key: str
+
+
+@define(eq=False)
+class _Shared:
+    """What the active items of one message share. Each keeps the body alive, so releases can wait for it."""
+
+    message: StoredMessage
+    items: int = 0
+    finished: list[str] = field(factory=list)  # the references of finished items
 
 
 @define(eq=False)
@@ -110,9 +150,16 @@ class QueueRunner:
     _is_running: bool = field(default=False, init=False)
     _watches: list[Subscription] = field(factory=list, init=False)
     _wakeups: dict[int, Deferred[None]] = field(factory=dict, init=False)  # by shard
-    _active: dict[str, str] = field(factory=dict, init=False)  # item id -> concurrency key
-    # Shards with due items that have to wait for an active one to end.
-    _waiting_shards: set[int] = field(factory=set, init=False)
+    _active: set[str] = field(factory=set, init=False)  # item ids
+    _slots: _Slots = field(factory=_Slots, init=False)
+    _shared: dict[str, _Shared] = field(factory=dict, init=False)  # by message id
+    _waiting: dict[str, _Waiting] = field(factory=dict, init=False)  # by item id, the oldest first
+    _is_starting: bool = field(default=False, init=False)
+    # Shards whose last scan may have left out due items. They are scanned again when an item ends.
+    _incomplete_shards: set[int] = field(factory=set, init=False)
+    _claim_errors: dict[int, Exception] = field(factory=dict, init=False)  # by shard
+    _changed_shards: set[int] = field(factory=set, init=False)
+    _scan_timer: IDelayedCall | None = field(default=None, init=False)  # for the changed shards
     # Shards that may have times from a wrong clock.
     _unchecked_shards: set[int] = field(factory=lambda: set(range(SHARDS)), init=False)
     _results: Counter = field(init=False)
@@ -136,7 +183,7 @@ class QueueRunner:
             Deferred.fromCoroutine(self._run_shard(shard)).addErrback(
                 lambda failure: self.log.failure("cannot scan the queue", failure)
             )
-            self._watches.append(self._queue.watch(shard, lambda _, n=shard: self._wake(n)))
+            self._watches.append(self._queue.watch(shard, lambda _, n=shard: self._scan_soon(n)))
 
     async def stop(self) -> None:
         """Claim no more items, and wait for the active ones.
@@ -147,7 +194,8 @@ class QueueRunner:
         self._is_running = False
         for watch in self._watches:
             watch.stop()
-        self._wake(*self._wakeups)
+        self._waiting.clear()
+        self._scan_soon(*self._wakeups)
         reactor = self._environment.reactor
         deadline_s = reactor.seconds() + _STOP_TIMEOUT_S
         while self._active and reactor.seconds() < deadline_s:
@@ -166,20 +214,30 @@ class QueueRunner:
             wakeup.addTimeout(wait_s, self._environment.reactor, lambda *_: None)
             await wakeup
 
-    def _wake(self, *shards: int) -> None:
-        for shard in shards:
+    def _scan_soon(self, *shards: int) -> None:
+        self._changed_shards.update(shards)
+        if not self._waiting:
+            self._scan_changed()
+        elif self._scan_timer is None:
+            reactor = self._environment.reactor
+            self._scan_timer = reactor.callLater(_BUSY_SCAN_S, self._scan_changed)
+
+    def _scan_changed(self) -> None:
+        if self._scan_timer is not None and self._scan_timer.active():
+            self._scan_timer.cancel()
+        self._scan_timer = None
+        shards, self._changed_shards = self._changed_shards, set()
+        for shard in sorted(shards):
             if not self._wakeups[shard].called:
                 self._wakeups[shard].callback(None)
 
     async def _scan(self, shard: int) -> float:
-        """Claim the due items of a shard. Return the seconds until the next scan."""
+        """Find the due items of a shard, and start them. Return the seconds until the next scan."""
         try:
-            busy = _BusyKeys(self._active.values())
-            if busy:
-                self._waiting_shards.add(shard)
-            items, next_due = await self._queue.due(shard, _SCAN_LIMIT, busy)
-            for item, version in items:
-                await self._claim(shard, item, version)
+            if shard in self._claim_errors:
+                raise self._claim_errors.pop(shard)
+            items, next_due = await self._queue.due(shard, _SCAN_LIMIT, self._skipped_keys(shard))
+            self._add_waiting(shard, items)
             if next_due is not None and shard in self._unchecked_shards:
                 await self._queue.correct_times(shard, longest_backoff_s(self.config))
             self._unchecked_shards.discard(shard)
@@ -191,31 +249,69 @@ class QueueRunner:
             return _SCAN_INTERVAL_S
         if next_due is None:
             return _SCAN_INTERVAL_S
-        return min(_SCAN_INTERVAL_S, max(0.05, next_due - self._environment.now()))
+        pause_s = _BUSY_SCAN_S if self._waiting else 0.05
+        return min(_SCAN_INTERVAL_S, max(pause_s, next_due - self._environment.now()))
 
-    async def _claim(self, shard: int, item: Item, version: int) -> None:
-        """Claim an item and process it in the background, unless too many items are active."""
-        if item.id in self._active or not self._is_running:
+    def _waiting_in(self, shard: int) -> list[_Waiting]:
+        return [each for each in self._waiting.values() if each.shard == shard]
+
+    def _skipped_keys(self, shard: int) -> Callable[[str], bool]:
+        """Return which concurrency keys a scan leaves out, so that a long backlog hides no other mail."""
+        waiting = self._waiting_in(shard)
+        # A submission's delay begins when a scan sees it.
+        keys = {each.key for each in waiting if each.key}
+        if waiting:
+            self._incomplete_shards.add(shard)
+        if len(waiting) < _SCAN_LIMIT:
+            return keys.__contains__
+        return lambda key: key in keys or self._slots.is_busy(key)
+
+    def _add_waiting(self, shard: int, items: Iterable[tuple[Item, int]]) -> None:
+        if not self._is_running:
             return
-        busy = _BusyKeys(self._active.values())
-        if busy.is_full or item.concurrency_key in busy:
-            self._waiting_shards.add(shard)
+        for item, version in items:
+            if item.id not in self._active:
+                self._waiting[item.id] = _Waiting(item, version, shard, item.concurrency_key)
+        self._start_waiting()
+        for surplus in self._waiting_in(shard)[_MAX_WAITING:]:
+            del self._waiting[surplus.item.id]
+            self._incomplete_shards.add(shard)
+
+    def _start_waiting(self) -> None:
+        """Give the free slots to the items that have waited longest."""
+        if self._is_starting:  # An item has ended without waiting, and the loop below continues.
             return
-        self._active[item.id] = item.concurrency_key
-        claimed = None
+        self._is_starting = True
         try:
-            claimed = await self._queue.claim(item, version)
+            while (waiting := self._next_waiting()) is not None:
+                item = self._waiting.pop(waiting.item.id).item
+                self._active.add(item.id)
+                self._slots.take(item.id, waiting.key)
+                running = Deferred.fromCoroutine(self._run(waiting))
+                running.addErrback(self._log_failure, item).addBoth(self._item_ended, waiting)
         finally:
-            if claimed is None:
-                self._item_ended(item)
-        if claimed is not None:
-            processing = Deferred.fromCoroutine(self._process(claimed))
-            processing.addErrback(self._log_failure, item).addBoth(lambda _: self._item_ended(item))
+            self._is_starting = False
 
-    def _item_ended(self, item: Item) -> None:
-        del self._active[item.id]
-        waiting, self._waiting_shards = self._waiting_shards, set()
-        self._wake(*waiting)
+    def _next_waiting(self) -> _Waiting | None:
+        if self._slots.is_full:
+            return None
+        busy: set[str] = set()
+        for each in self._waiting.values():
+            if each.key not in busy:
+                if not self._slots.is_busy(each.key):
+                    return each
+                busy.add(each.key)
+        return None
+
+    def _free_slot(self, item: Item) -> None:
+        self._slots.free(item.id)
+        self._start_waiting()
+
+    def _item_ended(self, _: object, ended: _Waiting) -> None:
+        self._active.remove(ended.item.id)
+        self._free_slot(ended.item)
+        incomplete, self._incomplete_shards = self._incomplete_shards, set()
+        self._scan_soon(*incomplete)
 
     def _log_failure(self, failure: Failure, item: Item) -> None:
         # The lease expires, and the item is claimed again.
@@ -228,27 +324,57 @@ class QueueRunner:
 
     # -- processing an item -------------------------------------------------------------------------
 
-    async def _process(self, claimed: Claimed) -> None:
+    async def _run(self, waiting: _Waiting) -> None:
+        message_id = waiting.item.message_id
+        if message_id not in self._shared:
+            message = StoredMessage(self._environment, self._bodies, message_id)
+            self._shared[message_id] = _Shared(message)
+        shared = self._shared[message_id]
+        shared.items += 1
+        try:
+            if claimed := await self._claim(waiting):
+                await self._process(claimed, shared)
+        finally:
+            shared.items -= 1
+            if not shared.items:
+                del self._shared[message_id]
+            if not shared.items or len(shared.finished) >= REFERENCES_PER_MUTATION:
+                finished, shared.finished = shared.finished, []
+                await self._bodies.release_done(message_id, *finished)
+
+    async def _claim(self, waiting: _Waiting) -> Claimed | None:
+        """Claim an item. A failure counts as one of its shard's scan, so that the whole shard backs off."""
+        try:
+            return await self._queue.claim(waiting.item, waiting.version)
+        except Exception as error:  # noqa: BLE001 - `_scan` raises it
+            for each in self._waiting_in(waiting.shard):
+                del self._waiting[each.item.id]
+            self._claim_errors[waiting.shard] = error
+            self._incomplete_shards.add(waiting.shard)
+            return None
+
+    async def _process(self, claimed: Claimed, shared: _Shared) -> None:
         lease = _LeaseRenewal(self._environment, self._queue, claimed)
         lease.start()
         try:
             with tracing.context(claimed.item.message_id):
                 if claimed.item.domain or claimed.item.is_deleted:
-                    await self._send(claimed, lease)
+                    await self._send(claimed, lease, shared)
                 else:
                     await lease.run_last(lambda: self._delayed.process(self._outbox, claimed))
         finally:
             lease.stop()
 
-    async def _send(self, claimed: Claimed, lease: _LeaseRenewal) -> None:
+    async def _send(self, claimed: Claimed, lease: _LeaseRenewal, shared: _Shared) -> None:
         item = claimed.item
         if not item.is_deleted:
             item = await self._outbox.count_waiting(item)
         trace = self._outbox.trace
-        head = await self._read_head(item)
-        traced = Traced.from_head(item.message_id, head or b"", item.sender)
+        found = await shared.message.identify()
+        traced = (found or Traced(item.message_id)).sent_by(item.sender)
         timeline = await self._retention.timeline()
-        replies = await self._attempt(claimed, item, traced.subject, is_stored=head is not None)
+        message = shared.message if found else None
+        replies = await self._attempt(claimed, item, traced.subject, message)
         now = self._environment.now()
         age_s = timeline.age_s(item.released or item.created)
         failed: list[Recipient] = []
@@ -287,8 +413,10 @@ class QueueRunner:
             if not item.domain:
                 # A deleted submission: the local recipients have not received the message.
                 await self._record(lambda: self._bodies.collect_later(item.message_id))
+            # The claim of the next item then shares a write to the disk with this mutation.
+            self._free_slot(item)
             await self._record(lambda: lease.run_last(lambda: self._queue.finish(claimed)))
-            await self._bodies.release_done(item.message_id, item.reference)
+            shared.finished.append(item.reference)
             return
         if is_delay_notice_due:
             await self._record(lambda: self._notifier.notify(item, delayed, "delayed"))
@@ -301,17 +429,8 @@ class QueueRunner:
         )
         await self._record(lambda: lease.run_last(lambda: self._queue.put_back(claimed, retry)))
 
-    async def _read_head(self, item: Item) -> bytes | None:
-        """Return the beginning of an item's message, or None if the message is missing."""
-        try:
-            return await self._bodies.read_all(item.message_id, HEAD_BYTES)
-        except NoSuchMessage:
-            return None
-        except BlobDamaged:
-            return b""  # The attempt reports it.
-
     async def _attempt(
-        self, claimed: Claimed, item: Item, subject: str, *, is_stored: bool
+        self, claimed: Claimed, item: Item, subject: str, message: StoredMessage | None
     ) -> dict[str, Reply]:
         """Send the message once. Return a reply for each recipient, also after unexpected errors."""
         recipients = [recipient.address for recipient in item.recipients]
@@ -324,13 +443,11 @@ class QueueRunner:
             text = f"{item.forward.charge.user} has reached the daily limit of recipients"
             return dict.fromkeys(recipients, Reply(451, "4.5.3", text))
         try:
-            if not is_stored:
+            if message is None:
                 raise NoSuchMessage(item.message_id)
             content = OutgoingContent(
-                environment=self._environment,
-                bodies=self._bodies,
+                message=message,
                 signer=self._signer,
-                message_id=item.message_id,
                 sender=item.sender,
                 forward=item.forward,
                 old_address=item.old_address,

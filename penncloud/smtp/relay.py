@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from typing import Any, NamedTuple
 
 from attrs import evolve
-from twisted.internet.endpoints import (
-    TCP4ClientEndpoint,
-    TCP6ClientEndpoint,
-    connectProtocol,
-    wrapClientTLS,
-)
+from twisted.internet.endpoints import TCP4ClientEndpoint, TCP6ClientEndpoint, wrapClientTLS
 from twisted.internet.error import ConnectError, TimeoutError
+from twisted.internet.protocol import Factory
 from twisted.internet.ssl import optionsForClientTLS
 from twisted.logger import Logger
 
@@ -23,6 +21,7 @@ from penncloud.platform.tls import UnverifiedTls
 from penncloud.services.mail.authentication.sts_policies import Policy
 from penncloud.services.mail.trace.redaction import redact_reply
 from penncloud.smtp.client import ClientSession, Outcome, Reply, Timeouts, Transaction
+from penncloud.smtp.idle_sessions import IdleSessions, OpenSession
 from penncloud.smtp.mta_sts import PolicyFinder
 from penncloud.smtp.mx import MailRouter, NoRoute, dns_name
 from penncloud.store.table import Table
@@ -37,6 +36,20 @@ _TIMEOUTS = Timeouts()
 _PROBE_TIMEOUTS = Timeouts(connect=10, greeting=20, command=20)
 
 
+class _Route(NamedTuple):
+    """What decides the servers and the security for a message. `domain` is empty with a smart host."""
+
+    domain: str
+    config: Smtp
+
+
+class _Server(NamedTuple):
+    route: _Route
+    host: str
+    address: str
+    port: int
+
+
 class Relay:
     log = Logger()
 
@@ -47,8 +60,14 @@ class Relay:
         dns: DnsClient,
         table: Table,
         outside: Outside | None = None,
+        *,
+        idle: IdleSessions | None = None,
     ) -> None:
-        """Create the relay. `config` must have a hostname. Raises ConfigurationError."""
+        """Create the relay. `config` must have a hostname. Raises ConfigurationError.
+
+        With `idle`, which the caller closes, a connection can send several messages.
+        """
+        self._idle = idle
         self._environment = environment
         self._policies = PolicyFinder(environment, table, dns)
         self._dns = dns
@@ -63,16 +82,45 @@ class Relay:
     async def send(self, domain: str, transaction: Transaction) -> dict[str, Reply]:
         """Send a message to a domain; return each recipient's last reply (code 0 for network errors).
 
-        Hosts are tried in order of preference. A recipient that one host accepts or permanently
-        rejects is not sent to the next host. Raises Unavailable.
+        An idle connection is tried first, and then the hosts in order of preference. A recipient that one
+        of them accepts or permanently rejects is not sent to the next. Raises Unavailable.
         """
+        route = _Route("" if self._config.smart_host else domain, self._config)
+        replies = await self._send_in_idle_session(route, transaction)
+        if pending := [each for each in transaction.recipients if each not in replies]:
+            replies |= await self._send_to_hosts(route, evolve(transaction, recipients=pending))
+        return replies
+
+    async def _send_in_idle_session(
+        self, route: _Route, transaction: Transaction
+    ) -> dict[str, Reply]:
+        """Return the final replies that an open connection gives, if there is one.
+
+        Servers limit the time and the messages of a session, and say so in many ways. So neither a temporary
+        failure nor a refusal of MAIL counts.
+        """
+        used = self._idle.take(route) if self._idle else None
+        if used is None:
+            return {}
+        outcome = await self._transact(used, transaction)
+        replies = {
+            recipient: evolve(reply, host=used.host)
+            for recipient, reply in outcome.replies.items()
+            if reply.is_success or (reply.is_permanent and reply.step != "MAIL")
+        }
+        for recipient, reply in replies.items():
+            self._log_reply(recipient, reply, transaction.subject)
+        return replies
+
+    async def _send_to_hosts(self, route: _Route, transaction: Transaction) -> dict[str, Reply]:
+        domain, config = route
         replies: dict[str, Reply] = {}
         pending = list(transaction.recipients)
         routing_errors: list[NoRoute] = []
         sessions = 0
-        smart_host, port = "", self._config.relay_port
-        if self._config.smart_host:
-            smart_host, port = parse_address(self._config.smart_host)
+        smart_host, port = "", config.relay_port
+        if config.smart_host:
+            smart_host, port = parse_address(config.smart_host)
         try:
             hosts, requires_tls = (
                 ([dns_name(smart_host)], False) if smart_host else await self._allowed_hosts(domain)
@@ -83,32 +131,27 @@ class Relay:
         for host in hosts:
             if not pending:
                 break
-            try:
-                addresses = await self.addresses(host)
-            except NoRoute as error:
-                routing_errors.append(error)
-                continue
-            for address in addresses:
-                if sessions == MAX_SESSIONS:
-                    break
-                sessions += 1
-                outcome = await send_to(
-                    host, address, port, evolve(transaction, recipients=pending)
-                )
-                for recipient, reply in outcome.replies.items():
-                    replies[recipient] = evolve(reply, host=host)
-                    self._log_reply(recipient, replies[recipient], transaction.subject)
-                if not outcome.is_connected:
-                    self._router.markBad(host)  # RFC 5321, 4.5.4.1
-                    continue
-                self._router.markGood(host)
-                if not outcome.host_failed:
-                    pending = [
-                        each
-                        for each in pending
-                        if not (replies[each].is_success or replies[each].is_permanent)
-                    ]
-                    break  # the host's other addresses would give the same replies
+            async with aclosing(self._addresses_to_try(host, routing_errors)) as addresses:
+                async for address in addresses:
+                    if sessions == MAX_SESSIONS:
+                        break
+                    sessions += 1
+                    server = _Server(route, host, address, port)
+                    outcome = await send_to(server, evolve(transaction, recipients=pending))
+                    for recipient, reply in outcome.replies.items():
+                        replies[recipient] = evolve(reply, host=host)
+                        self._log_reply(recipient, replies[recipient], transaction.subject)
+                    if not outcome.is_connected:
+                        self._router.markBad(host)  # RFC 5321, 4.5.4.1
+                        continue
+                    self._router.markGood(host)
+                    if not outcome.host_failed:
+                        pending = [
+                            each
+                            for each in pending
+                            if not (replies[each].is_success or replies[each].is_permanent)
+                        ]
+                        break  # the host's other addresses would give the same replies
         if routing_errors and len(routing_errors) == len(hosts):
             return dict.fromkeys(
                 pending, _routing_reply(routing_errors, is_smart_host=bool(smart_host))
@@ -117,6 +160,24 @@ class Relay:
         return {
             recipient: replies.get(recipient, not_tried) for recipient in transaction.recipients
         }
+
+    async def _addresses_to_try(self, host: str, errors: list[NoRoute]) -> AsyncGenerator[str]:
+        """Yield the `addresses` of a host, or add why it has none to `errors`.
+
+        Usually the first one works, and saves the lookup of IPv6 addresses.
+        """
+        first: list[str] = []
+        try:
+            if not self._config.smart_host:
+                first = await self._router.first_addresses(host)
+            for address in first:
+                yield address
+            for address in await self.addresses(host):
+                if address not in first:
+                    yield address
+        except NoRoute as error:
+            if not first:
+                errors.append(error)
 
     async def addresses(self, host: str) -> list[str]:
         """Return the IP addresses of a mail server. Raises NoRoute.
@@ -152,12 +213,10 @@ class Relay:
         policy = await self._policies.find(name, self.http)
         return policy if policy is not None and policy.mode == "enforce" else None
 
-    async def _send_verified(
-        self, host: str, address: str, port: int, transaction: Transaction
-    ) -> Outcome:
+    async def _send_verified(self, server: _Server, transaction: Transaction) -> Outcome:
         """Send only with TLS and a valid certificate of the host (RFC 8461, 4.2)."""
-        tls = self.http.verified_tls(host)
-        outcome = await self._connect_and_send(address, port, transaction, tls, requires_tls=True)
+        tls = self.http.verified_tls(server.host)
+        outcome = await self._connect_and_send(server, transaction, tls, requires_tls=True)
         replies = {
             recipient: evolve(reply, text=f"MTA-STS: {reply.text}")
             if (reply.code, reply.status) == (0, "4.7.5")
@@ -166,27 +225,24 @@ class Relay:
         }
         return evolve(outcome, replies=replies)
 
-    async def _send_to(
-        self, host: str, address: str, port: int, transaction: Transaction
-    ) -> Outcome:
+    async def _send_to(self, server: _Server, transaction: Transaction) -> Outcome:
         """Send with opportunistic TLS (RFC 7435): without encryption if the server does not support it."""
-        if self._config.smart_host_user:
-            return await self._connect_and_send(
-                address, port, transaction, optionsForClientTLS(host)
-            )
-        if port == _SUBMISSIONS_PORT:
-            return await self._connect_and_send(address, port, transaction, UnverifiedTls(host))
-        tls = None if self._config.relay_tls == "off" else UnverifiedTls(host)
-        outcome = await self._connect_and_send(address, port, transaction, tls)
+        config, host = server.route.config, server.host
+        if config.smart_host_user:
+            return await self._connect_and_send(server, transaction, optionsForClientTLS(host))
+        if server.port == _SUBMISSIONS_PORT:
+            return await self._connect_and_send(server, transaction, UnverifiedTls(host))
+        tls = None if config.relay_tls == "off" else UnverifiedTls(host)
+        outcome = await self._connect_and_send(server, transaction, tls)
         if outcome.ehlo_failed:
-            return await self._connect_and_send(address, port, transaction, None, uses_ehlo=False)
+            return await self._connect_and_send(server, transaction, None, uses_ehlo=False)
         if outcome.tls_failed:
             self.log.info(
                 "{host} ({address}): STARTTLS failed, sending without encryption",
                 host=host,
-                address=address,
+                address=server.address,
             )
-            plain = await self._connect_and_send(address, port, transaction, None)
+            plain = await self._connect_and_send(server, transaction, None)
             # If the server requires TLS (RFC 3207, 4), the next attempt may succeed.
             if all(reply.code != 530 for reply in plain.replies.values()):
                 return plain
@@ -194,15 +250,14 @@ class Relay:
 
     async def _connect_and_send(
         self,
-        address: str,
-        port: int,
+        server: _Server,
         transaction: Transaction,
         tls: Any,
         *,
         uses_ehlo: bool = True,
         requires_tls: bool = False,
     ) -> Outcome:
-        config = self._config
+        config, address, port = server.route.config, server.address, server.port
         timeouts = _PROBE_TIMEOUTS if transaction.is_probe else _TIMEOUTS
         kind = TCP6ClientEndpoint if ":" in address else TCP4ClientEndpoint
         endpoint: Any = kind(self._environment.reactor, address, port, timeout=timeouts.connect)
@@ -220,13 +275,23 @@ class Relay:
             uses_ehlo=uses_ehlo,
             requires_tls=requires_tls,
         )
+        factory = Factory.forProtocol(lambda: session)
+        factory.noisy = False
         try:
-            await connectProtocol(endpoint, session)
+            await endpoint.connect(factory)
         except (ConnectError, TimeoutError, OSError) as error:
             reply = Reply(0, "4.4.1", f"Cannot connect to {address}: {error}")
             replies = dict.fromkeys(transaction.recipients, reply)
             return Outcome(replies, host_failed=True, is_connected=False)
-        return await session.send(transaction)
+        return await self._transact(OpenSession(server.route, server.host, session), transaction)
+
+    async def _transact(self, used: OpenSession, transaction: Transaction) -> Outcome:
+        if self._idle is None:
+            return await used.session.send(transaction)
+        try:
+            return await used.session.transact(transaction)
+        finally:
+            self._idle.keep(used)
 
     def _log_reply(self, recipient: str, reply: Reply, subject: str) -> None:
         self.log.info(

@@ -22,6 +22,7 @@ from penncloud.services.mail.queue.refusals import HostRefusals, Refused
 from penncloud.services.mail.trace.redaction import without_subject
 from penncloud.smtp.client import Reply, Transaction
 from penncloud.smtp.explanations import without_links
+from penncloud.smtp.idle_sessions import IdleSessions
 from penncloud.smtp.relay import Relay
 from penncloud.store.table import Table, Unavailable
 
@@ -70,9 +71,16 @@ class OutgoingRelay(Relay):
     """The relay for mail to other domains, which goes through `smart_host` if that is set."""
 
     def __init__(
-        self, environment: Environment, config: Smtp, dns: DnsClient, table: Table, domain: str
+        self,
+        environment: Environment,
+        config: Smtp,
+        dns: DnsClient,
+        table: Table,
+        domain: str,
+        *,
+        idle: IdleSessions | None = None,
     ) -> None:
-        super().__init__(environment, config, dns, table)
+        super().__init__(environment, config, dns, table, idle=idle)
         self._refusals = HostRefusals(table, environment)
         self._domain = domain
 

@@ -17,6 +17,7 @@ from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery
 from penncloud.smtp.outgoing import OutgoingContent
 from penncloud.smtp.relay import Relay
 from penncloud.smtp.signer import Signer
+from penncloud.smtp.stored_message import StoredMessage
 from tests.services.dns_zone import Zone
 from tests.services.mail.world import MailWorld
 from tests.smtp import postfix, rspamd_server
@@ -83,10 +84,8 @@ class ReceiverTests(TestCase):
         await world.run_jobs(0)
         [item] = [x async for x in world.queue.all() if x.domain == "penncloud"]
         content = OutgoingContent(
-            world.environment,
-            world.bodies,
+            StoredMessage(world.environment, world.bodies, item.message_id),
             self.signer,
-            item.message_id,
             item.sender,
             list_fields=item.list_fields.encode(),
         )

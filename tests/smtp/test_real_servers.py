@@ -21,6 +21,7 @@ from penncloud.smtp import relay
 from penncloud.smtp.client import Reply, Transaction
 from penncloud.smtp.outgoing import OutgoingContent
 from penncloud.smtp.signer import Signer
+from penncloud.smtp.stored_message import StoredMessage
 from tests.certificates import TestAuthority
 from tests.processes.ports import free_ports
 from tests.services.dns_zone import Zone
@@ -64,9 +65,8 @@ class SendingCase(TestCase):
         writer = await world.bodies.open()
         await writer.write(message)
         await writer.finish([])
-        content = OutgoingContent(
-            world.environment, world.bodies, self.signer, writer.message_id, sender
-        )
+        stored = StoredMessage(world.environment, world.bodies, writer.message_id)
+        content = OutgoingContent(stored, self.signer, sender)
         smtp = Smtp(hostname="mx.test", smart_host=f"127.0.0.1:{port}", **config)
         transaction = Transaction(sender, recipients, content.prepare)
         replies = await relay.Relay(world.environment, smtp, self.dns, world.table).send(

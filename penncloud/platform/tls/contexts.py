@@ -7,6 +7,7 @@ import os
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
+from functools import cache
 from operator import attrgetter
 from typing import Any, Final
 
@@ -214,11 +215,16 @@ class UnverifiedTls:
 
     def __init__(self, host: str) -> None:
         self._host = host
-        self._context = SSL.Context(SSL.TLS_CLIENT_METHOD)
-        self._context.set_verify(SSL.VERIFY_NONE)
+
+    @staticmethod
+    @cache
+    def _context() -> SSL.Context:
+        context = SSL.Context(SSL.TLS_CLIENT_METHOD)
+        context.set_verify(SSL.VERIFY_NONE)
+        return context
 
     def clientConnectionForTLS(self, tlsProtocol: Any) -> SSL.Connection:
-        connection = SSL.Connection(self._context, None)
+        connection = SSL.Connection(self._context(), None)
         with contextlib.suppress(UnicodeError):  # not a valid DNS name, so SNI is omitted
             connection.set_tlsext_host_name(self._host.encode("idna"))
         return connection

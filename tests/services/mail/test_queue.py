@@ -31,7 +31,7 @@ class DueTests(TestCase):
         queue = Queue(CountingTable(), world.environment, "smtp-1", 1)
         for each in (hanging, msgspec.structs.replace(model, id=ids[1], user="bob")):
             await queue.schedule(each)
-        found, _ = await queue.due(0, 10, skip={hanging.concurrency_key})
+        found, _ = await queue.due(0, 10, lambda key: key == hanging.concurrency_key)
         self.assertEqual([item.user for item, _ in found], ["bob"])
 
     async def test_items_are_read_together(self) -> None:

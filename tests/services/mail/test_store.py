@@ -620,7 +620,7 @@ class QueueTests(TestCase):
         for start in range(0, 2000, 200):
             puts = [PutCell(column + b"%d" % n, b"slow.org") for n in range(start, start + 200)]
             await self.world.table.mutate(row, puts)
-        found, _ = await self.world.queue.due(self.shard, 9, {"slow.org"})
+        found, _ = await self.world.queue.due(self.shard, 9, lambda key: key == "slow.org")
         self.assertEqual([each.id for each, _ in found], [item.id])
 
     async def test_fast_wall_clock_does_not_take_over_leases(self) -> None:

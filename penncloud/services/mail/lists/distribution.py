@@ -20,7 +20,6 @@ from attrs import evolve
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import speaking
-from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.base.idempotency import day_of
 from penncloud.services.base.records import Record
 from penncloud.services.formats.addresses import Address, BadAddress, parse_address
@@ -48,7 +47,7 @@ from penncloud.services.mail.mailbox.references import mailbox_reference
 from penncloud.services.mail.message.compose import BadHeader
 from penncloud.services.mail.message.headers import MAX_HEADER_BYTES, parse_headers
 from penncloud.services.mail.message.summary import HEAD_BYTES, summarize
-from penncloud.services.mail.queue.items import AlreadyQueued, Item, Queue, Recipient, submission_id
+from penncloud.services.mail.queue.items import Item, Queue, Recipient, submission_id
 from penncloud.services.mail.storage.bodies import (
     TOMBSTONES,
     MessageExpired,
@@ -60,8 +59,10 @@ from penncloud.store.table import Conflict, Unavailable
 WINDOW: Final = 100
 MAX_COPIES_PER_DAY: Final = 50_000
 _BATCH: Final = 100
-_AT_ONCE: Final = 8
-_PAUSE_S: Final = 2.0
+# The shortest and the longest wait for room in the window.
+_MIN_PAUSE_S: Final = 0.5
+_MAX_PAUSE_S: Final = 60.0
+_SOON_S: Final = 2.0
 _DAY_S: Final = 86_400.0
 
 _Stored = Record[str, Post]
@@ -109,7 +110,7 @@ class Distribution:
             times.append(now)
         soonest = min(filter(None, times), default=None)
         # A failed job backs off, so a failure is raised only when no other work is due.
-        if soonest is not None and soonest <= now + _PAUSE_S:
+        if soonest is not None and soonest <= now + _SOON_S:
             return soonest
         if failures:
             raise failures[0]
@@ -260,9 +261,7 @@ class Distribution:
         await self._row.mutate(stored.replace(advanced))
 
     async def _deliver(self, owners: Sequence[str], entry: NewEntry, origin: Origin) -> None:
-        await gather_limited(
-            _AT_ONCE, (self._share(entry.id, mailbox_reference("inbox", x)) for x in owners)
-        )
+        await self._share(entry.id, [mailbox_reference("inbox", each) for each in owners])
         with suppress(RecipientsLeft):  # `release_bodies` has their references collected.
             await self._delivery.receive(owners, entry, origin)
 
@@ -278,24 +277,26 @@ class Distribution:
         copies = pace.copies if pace.day == today else 0
         if copies >= MAX_COPIES_PER_DAY:
             return (today + 1) * _DAY_S
-        items = await gather_limited(_AT_ONCE, map(self._queue.find, pace.untried))
-        untried = [x for x in items if x and not x.attempts and not x.is_held]
+        items = await self._queue.find_all(pace.untried)
+        untried = [each for each in items if not each.attempts and not each.is_held]
         if len(untried) > WINDOW // 2:
             # The backoff grows while no mail server works.
-            return now + min(60.0, max(_PAUSE_S, (now - untried[-1].created) / 4))
+            waited_s = now - max(each.created for each in untried)
+            return now + min(_MAX_PAUSE_S, max(_MIN_PAUSE_S, waited_s / 2))
         limit = min(WINDOW - len(untried), MAX_COPIES_PER_DAY - copies)
         addresses, advanced = await self._next_batch(post, limit)
-        new = await gather_limited(_AT_ONCE, (self._queue_copy(post, x) for x in addresses))
-        pace = replace(
-            pace, untried=(*(x.id for x in untried), *new), day=today, copies=copies + len(new)
-        )
+        new = [await self._copy_for(post, each) for each in addresses]
+        await self._share(post.copy, [each.reference for each in new])
+        await self._queue.schedule_all(new)
+        ids = tuple(each.id for each in (*untried, *new))
+        pace = replace(pace, untried=ids, day=today, copies=copies + len(new))
         await self._row.mutate([*stored.replace(advanced), PACE.put(pace)])
         return now
 
-    async def _queue_copy(self, post: Post, address: str) -> str:
+    async def _copy_for(self, post: Post, address: str) -> Item:
         now = self._environment.now()
         roster = self._roster
-        item = Item(
+        return Item(
             id=submission_id(f"post {self._list.name} {post.id}", roster.key(address)),
             message_id=post.copy,
             user="",
@@ -306,13 +307,9 @@ class Distribution:
             domain=parse_address(address).domain,
             list_fields=unsubscribe_fields(self._list, await roster.leaving_code(address)),
         )
-        await self._share(post.copy, item.reference)
-        with suppress(AlreadyQueued):
-            await self._queue.schedule(item)
-        return item.id
 
-    async def _share(self, message_id: str, reference: str) -> None:
-        if not await self._bodies.share(message_id, self._list.reference, reference):
+    async def _share(self, message_id: str, references: Sequence[str]) -> None:
+        if not await self._bodies.share(message_id, self._list.reference, *references):
             raise MessageExpired
 
 

@@ -10,7 +10,8 @@ Errors for single messages are collected and logged; the next round tries them a
 
 from __future__ import annotations
 
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Iterator
+from contextlib import contextmanager
 from typing import Any, Final
 
 import msgspec
@@ -46,6 +47,8 @@ COLLECTION: Final = JobKind(
     delay_s=3600.0,
     is_standing=True,
 )
+
+_DoneMark = Record[tuple[int, str], Done]
 
 
 class _StillQueued(Unavailable):
@@ -99,23 +102,33 @@ class GarbageCollector:
 
     async def _try(self, step: Awaitable[object]) -> bool:
         """Run one collection step, recording any error. Return whether it succeeded."""
-        try:
+        with self._noting_errors():
             await step
+            return True
+        return False
+
+    @contextmanager
+    def _noting_errors(self) -> Iterator[None]:
+        try:
+            yield
         except (PennCloudError, msgspec.MsgspecError, ValueError) as error:
             self._errors.append(error)
-            return False
-        return True
 
     async def _collect_queue_items(self, row: Row) -> None:
         """Release the message bodies of finished queue items whose completion records have expired."""
         valid = DONE.under(days_with_marks(self._environment.now())[0])
-        async for mark in row.scan(DONE.to_start_of(valid)):
-            await self._try(self._release_queue_item(row, mark))
+        async for page in row.pages(DONE.to_start_of(valid)):
+            by_message: dict[str, list[_DoneMark]] = {}
+            for mark in page:
+                with self._noting_errors():
+                    by_message.setdefault(mark.value.message_id, []).append(mark)
+            for message_id, marks in by_message.items():
+                await self._try(self._release_queue_items(row, message_id, marks))
         await delete_old_tombstones(row, self._environment.now())
 
-    async def _release_queue_item(self, row: Row, mark: Record[tuple[int, str], Done]) -> None:
-        await self._bodies.release(mark.value.message_id, queue_reference(mark.key[1]))
-        await row.delete(mark.column)
+    async def _release_queue_items(self, row: Row, message_id: str, marks: list[_DoneMark]) -> None:
+        await self._bodies.release(message_id, *(queue_reference(each.key[1]) for each in marks))
+        await row.mutate([each.column.delete() for each in marks])
 
     async def _collect_intents(self, row: Row) -> None:
         stale = int(self._environment.now() - STALE_S)

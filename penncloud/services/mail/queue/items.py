@@ -23,7 +23,8 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-from collections.abc import AsyncIterator, Callable, Container, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from itertools import starmap
 from typing import Any, Final
 
 import msgspec
@@ -34,8 +35,10 @@ from twisted.internet.task import deferLater
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr, trn
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.platform.scheduling.wall_clock import is_ahead
 from penncloud.platform.stored import Stored
+from penncloud.services.base.concurrency import gather
 from penncloud.services.base.idempotency import DAY_AND_ID, day_of, days_with_marks
 from penncloud.services.base.records import (
     MARK,
@@ -63,6 +66,8 @@ RENEW_S = 2.5
 MAX_DOMAINS = 100
 # That mutation has room to list this many of them for `waiting`. Others are listed when they are claimed.
 _LISTED_AT_ONCE = 45
+# Each new item takes nine sub-operations.
+_SCHEDULED_AT_ONCE = 25
 LIST_KEY_PREFIX: Final = "list "  # see `Item.concurrency_key`
 
 
@@ -268,27 +273,45 @@ class Queue:
         Raises AlreadyQueued, MessageExpired.
         """
         row = self.row_of(item.id)
-        operations: list[SubOperation] = [
-            TOMBSTONES[item.message_id].if_missing(),
-            ITEMS[item.id].if_missing(),
-        ]
-        days = days_with_marks(self._environment.now())
-        operations += [DONE[day, item.id].if_missing() for day in days]
-        operations += _puts(item)
         try:
-            result = await row.mutate(operations)
+            result = await row.mutate(self._additions(item))
         except Conflict as conflict:
             if await row.get(TOMBSTONES[item.message_id]):
                 raise MessageExpired from conflict
             raise AlreadyQueued(f"{item.id} has been queued before") from conflict
         return result.version
 
+    async def schedule_all(self, items: Iterable[Item]) -> None:
+        """Add those of some items that were not queued before, in few mutations. Raises MessageExpired."""
+
+        async def add_to_shard(shard: int, items: list[Item]) -> None:
+            for some in chunks(items, _SCHEDULED_AT_ONCE):
+                try:
+                    await self.row(shard).mutate(
+                        [x for each in some for x in self._additions(each)]
+                    )
+                except Conflict:
+                    for each in some:
+                        with contextlib.suppress(AlreadyQueued):
+                            await self.schedule(each)
+
+        await gather(starmap(add_to_shard, _by_shard(items, lambda item: item.id).items()))
+
+    def _additions(self, item: Item) -> list[SubOperation]:
+        days = days_with_marks(self._environment.now())
+        return [
+            TOMBSTONES[item.message_id].if_missing(),
+            ITEMS[item.id].if_missing(),
+            *(DONE[day, item.id].if_missing() for day in days),
+            *_puts(item),
+        ]
+
     async def due(
-        self, shard: int, limit: int, skip: Container[str] = ()
+        self, shard: int, limit: int, is_skipped: Callable[[str], bool] = lambda _: False
     ) -> tuple[list[tuple[Item, int]], float | None]:
         """Return items that can be claimed now with their versions, and the Unix time to ask again.
 
-        There are at most `limit` items, and none whose `concurrency_key` is in `skip`.
+        There are at most `limit` items, and none whose `concurrency_key` `is_skipped`.
         """
         row = self.row(shard)
         now = self._environment.now()
@@ -316,7 +339,7 @@ class Queue:
                 retry_times.append(max(due, now))
                 break
             seen.add(item_id)
-            if listed.value not in skip:
+            if not is_skipped(listed.value):
                 unread.append(ITEMS[item_id])
                 if len(claimable) + len(unread) == limit:
                     await read_items()
@@ -477,6 +500,14 @@ class Queue:
         """Return an item, or None if it does not exist or is finished."""
         return await self.row_of(item_id).get(ITEMS[item_id])
 
+    async def find_all(self, item_ids: Iterable[str]) -> list[Item]:
+        """Return those of some items that are not finished, in any order."""
+        found = await gather(
+            self.row(shard).get_many([ITEMS[each] for each in ids])
+            for shard, ids in _by_shard(item_ids, str).items()
+        )
+        return [item for items in found for item in items if item is not None]
+
     async def has(self, item_id: str) -> bool:
         """Return whether the item exists and is not finished."""
         return bool(await self.row_of(item_id).read(ITEMS[item_id]))
@@ -559,6 +590,13 @@ def submission_id(user: str, token: str) -> str:
 def shard_of(item_id: str) -> int:
     """Return the queue shard for an item id. Items derived from one message (`ID.N`) share its shard."""
     return hashlib.sha256(item_id.partition(".")[0].encode()).digest()[0] % SHARDS
+
+
+def _by_shard[T](values: Iterable[T], id_of: Callable[[T], str]) -> dict[int, list[T]]:
+    groups: dict[int, list[T]] = {}
+    for each in values:
+        groups.setdefault(shard_of(id_of(each)), []).append(each)
+    return groups
 
 
 def queue_position(item: Item) -> str:

@@ -31,6 +31,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_bytes import join_pieces
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.platform.stored import Stored
 from penncloud.services.base.blobs import BLOB_CELLS, BlobRef, Blobs, BlobWriter, UploadExpired
 from penncloud.services.base.concurrency import retry_on_conflict
@@ -193,29 +194,35 @@ class Bodies:
         async with aclosing(self.read(message_id, 0, at_most)) as pieces:
             return await join_pieces(pieces)
 
-    async def share(self, message_id: str, held: str, new: str) -> bool:
-        """Add a reference to a message body, provided that the reference `held` still keeps it alive.
+    async def share(self, message_id: str, held: str, *new: str) -> bool:
+        """Add references to a message body, provided that the reference `held` still keeps it alive.
 
-        Return whether `new` was added.
+        Return whether all of `new` were added.
         """
+        row = self._row(message_id)
         try:
-            await self._row(message_id).mutate(
-                [_HOLDERS[held].if_value(True), _HOLDERS[new].mark()]
-            )
+            for some in chunks(new, REFERENCES_PER_MUTATION):
+                await row.mutate(
+                    [_HOLDERS[held].if_value(True), *(_HOLDERS[x].mark() for x in some)]
+                )
         except Conflict:
             return False
         return True
 
+    async def release(self, message_id: str, *references: str) -> None:
+        """Delete references, and the body if they were the last ones. Doing it again is no error."""
+        for some in chunks(references, REFERENCES_PER_MUTATION):
+            await self._release(self._row(message_id), set(some))
+
     @retry_on_conflict
-    async def release(self, message_id: str, reference: str) -> None:
-        """Delete a reference, and the body if it was the last one. Doing it again is no error."""
-        row, holder = self._row(message_id), _HOLDERS[reference]
-        loaded = await row.load([_GUARD, BODY], [_HOLDERS.first(2)])
+    async def _release(self, row: Row, references: set[str]) -> None:
+        loaded = await row.load([_GUARD, BODY], [_HOLDERS.first(len(references) + 1)])
         guard, body = loaded[_GUARD], loaded[BODY].value
-        if any(each.column != holder for each in loaded.page(_HOLDERS)):
-            await row.mutate([*guard.replace(True), holder.delete()])
+        releases = [_HOLDERS[each].delete() for each in sorted(references)]
+        if not references.issuperset(loaded.page(_HOLDERS).keys()):
+            await row.mutate([*guard.replace(True), *releases])
             return
-        deletions = [RAW.delete(), BODY.delete(), holder.delete(), _GUARD.delete()]
+        deletions = [RAW.delete(), BODY.delete(), *releases, _GUARD.delete()]
         if body is None or body.blob is None:
             await row.mutate([guard.if_unchanged(), *deletions])
             return
@@ -223,10 +230,10 @@ class Bodies:
         await self._blobs.delete_now(body.blob)
         await row.mutate(deletions)
 
-    async def release_done(self, message_id: str, queue_reference: str) -> None:
-        """Drop a finished queue item's hold on a message body. On failure, the garbage collector does it."""
+    async def release_done(self, message_id: str, *queue_references: str) -> None:
+        """Drop finished queue items' holds on a message body. On failure, the garbage collector does it."""
         try:
-            await self.release(message_id, queue_reference)
+            await self.release(message_id, *queue_references)
         except PennCloudError as error:
             self.log.info(
                 "message {id} will be released later: {error}", id=message_id, error=str(error)

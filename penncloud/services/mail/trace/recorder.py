@@ -77,8 +77,12 @@ class Traced:
         headers = parse_headers(head)[0]
         message_id = message_id_of(headers) or _bare_message_id(headers)
         author = "".join(each.address for each in headers.addresses("from", 1))
-        author = "" if author == sender else author
-        return Traced(body_id, message_id, sender, author, headers.text("subject"))
+        return Traced(body_id, message_id, "", author, headers.text("subject")).sent_by(sender)
+
+    def sent_by(self, sender: str) -> Traced:
+        """Return a message that has no sender yet with this one."""
+        author = "" if self.author == sender else self.author
+        return Traced(self.id, self.message_id, sender, author, self.subject)
 
 
 class MessageTrace:
