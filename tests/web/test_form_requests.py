@@ -6,6 +6,7 @@ from urllib.parse import quote
 
 from penncloud.services.files import keyed_rows
 from penncloud.services.files.feature import FilesFeature
+from penncloud.services.forms import sheet_flows
 from penncloud.services.forms.answers import Submission
 from penncloud.services.forms.feature import FormsFeature
 from tests.harness.jobs import run_due_jobs
@@ -85,6 +86,40 @@ class ClaimTests(ClaimsCase):
             await visitor.post(self.form["path"], {"nonce": nonce, "name": "Eve", "q-for": nonce})
         self.assertEqual((await self.ada.call("GET", self.path))["results"]["answers"], 2)
 
+    async def decide(self, claim, verdict="approved"):
+        url = f"{self.path}/answers/{claim['id']}/decision"
+        return await self.ada.call("PUT", url, {"verdict": verdict, "version": claim["version"]})
+
+    async def pending(self):
+        """Return the purposes on the pages of two pending claims, and whether all claims were searched."""
+        feature, pages, last = self.cloud.feature(FormsFeature), [], ""
+        access = await feature.forms.open("ada", self.form["id"])
+        with patch.object(feature.answers, "page", wraps=feature.answers.page) as search:
+            while last or not pages:
+                answers, last = await feature.decisions.pending(access, last, 2)
+                pages.append("".join(each.values["for"][0] for each in answers))
+        return pages, search.called
+
+    async def test_pending_claims_are_found_without_reading_the_decided_ones(self):
+        await self.make()
+        claims = {each: await self.claim(each) for each in "abcdefgh"}
+        decided = {each: await self.decide(claims[each]) for each in "bcde"}
+        await self.decide(decided["c"], "reopened")
+        await self.grace.call("DELETE", f"{self.path}/own-answers/{claims['g']['id']}")
+        self.assertEqual(await self.pending(), (["ac", "fh"], False))
+
+    async def test_claims_from_a_time_without_approval_are_pending_too(self):
+        await self.make()
+        gone, *claims = [await self.claim(each) for each in "abcde"]
+        for each in claims[:3]:
+            await self.decide(each)
+        design = DESIGN | {"questions": QUESTIONS}
+        await self.ada.call("PATCH", self.path, {"design": design | {"needs_approval": False}})
+        await self.grace.call("DELETE", f"{self.path}/own-answers/{gone['id']}")
+        await self.claim("f")
+        await self.ada.call("PATCH", self.path, {"design": design})
+        self.assertEqual(await self.pending(), (["ef"], True))
+
     async def test_a_script_submits_and_decides(self):
         await self.make()
         claim = await self.claim("Train", idempotency_key="a")
@@ -149,6 +184,15 @@ class SheetFlowTests(ClaimsCase):
             ],
         )
         self.assertTrue((await self.ada.call("GET", f"{self.path}/sheet"))["is_up_to_date"])
+
+    async def test_the_responses_to_a_large_form_share_a_run(self):
+        self.patch(sheet_flows, "_ANSWERS_PER_PAUSE_S", 0.02)
+        await self.connect()
+        await self.claim("Train")
+        self.assertEqual(await self.rows("Purpose"), [("Train",)])
+        await self.claim("Taxi")
+        self.assertEqual(await self.rows("Purpose"), [("Train",)])
+        self.assertEqual(await self.rows("Purpose"), [("Train",), ("Taxi",)])
 
     async def test_a_row_has_the_link_of_its_file(self):
         await self.connect()

@@ -57,6 +57,7 @@ from penncloud.services.forms.rows import (
     ORDER,
     OWNED,
     OWNER_ROWS,
+    UNDECIDED,
     UPKEEP,
     VOTERS,
     Answer,
@@ -642,6 +643,8 @@ class Answers:
         change.totals.decided -= stored.value.is_locked
         change.operations.append(stored.column.delete())
         change.operations += [each.delete() for each in index_entries(change.form, stored.value)]
+        if not design.needs_approval:  # It may have needed that before.
+            change.operations.append(UNDECIDED[stored.value.position].delete())
         if design.is_anonymous and not change.totals.answers:
             change.operations.append(VOTERS.delete())
         await self._replace_files(change, Answer(answer_id, {}), {})
@@ -683,6 +686,8 @@ def id_for(form: Form, user: Identity) -> str:
 def index_entries(form: Form, answer: Answer) -> list[Column[Literal[True]]]:
     """Return the columns that list an answer of a form that is not anonymous."""
     entries = [ORDER[answer.position]]
+    if form.design.needs_approval and not answer.is_locked:
+        entries.append(UNDECIDED[answer.position])
     if _is_further(form, answer):
         newest_first = f"{10**12 - answer.created_s:013d}{answer.id}"
         entries.append(FURTHER[id_for(form, answer.author), newest_first])

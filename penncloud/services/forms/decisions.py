@@ -18,7 +18,7 @@ from penncloud.services.common import Common
 from penncloud.services.forms.answers import AnswerChanged, Answers, NoSuchAnswer
 from penncloud.services.forms.forms import Access, Change, Forms
 from penncloud.services.forms.questions import BadForm
-from penncloud.services.forms.rows import ANSWERS, Answer, Decision, Verdict
+from penncloud.services.forms.rows import ANSWERS, ID_CHARS, UNDECIDED, Answer, Decision, Verdict
 from penncloud.services.identity.accounts import find_identity
 
 MAX_COMMENT_CHARS: Final = 2000
@@ -64,7 +64,8 @@ class Decisions:
                 raise BadForm(tr("Only an approved or rejected response can be reopened."))
             answer = replace(old, decision=decision, version=totals.changes)
             written = stored.column.put(answer)
-            change.operations.append(written)
+            listed = UNDECIDED[answer.position]
+            change.operations += [written, listed.delete() if answer.is_locked else listed.mark()]
             totals.size_bytes += len(written.value) - stored.size
             totals.decided += answer.is_locked - old.is_locked
             totals.tell_author(answer_id, has_moved_up=False)
@@ -79,6 +80,20 @@ class Decisions:
 
         The page can have fewer than `limit` although more follow.
         """
+        totals, row = access.totals, self._forms.row(access.form.id)
+        if access.is_insider and totals.decided > limit:
+            positions = await row.keys(UNDECIDED)
+            if len(positions) == totals.answers - totals.decided:
+                later = [each for each in positions if each > last]
+                answers = await row.get_many([ANSWERS[each[-ID_CHARS:]] for each in later[:limit]])
+                found = [each for each in answers if each and not each.is_locked]
+                return found, later[limit - 1] if len(later) > limit else ""
+        return await self._search_pending(access, last, limit)
+
+    async def _search_pending(
+        self, access: Access[Read], last: str, limit: int
+    ) -> tuple[list[Answer], str]:
+        """Like `pending`, without `UNDECIDED`, which lacks the answers from before the need for approval."""
         found: list[Answer] = []
         for _ in range(_SEARCHED_PAGES):
             answers, last = await self._answers.page(access, last, limit)

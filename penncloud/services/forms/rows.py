@@ -218,6 +218,7 @@ class SheetFlow(Stored, frozen=True, omit_defaults=True):
 
     revocation: the account's `revocation_id`. The flow ends if that changes.
     changes, waiting: those of the `Totals` that the spreadsheet has.
+    written_s: when the last run ended.
     problem: why the flow has ended, if it has.
     """
 
@@ -229,6 +230,7 @@ class SheetFlow(Stored, frozen=True, omit_defaults=True):
     changes: int = -1
     waiting: tuple[str, ...] = ()
     problem: str = ""
+    written_s: float = 0.0
 
     def is_behind(self, totals: Totals) -> bool:
         return not self.problem and self.changes < totals.changes
@@ -272,6 +274,11 @@ TOTALS: Final = FORM_ROWS.column("totals", json_of(Totals), "the counts and the 
 ANSWERS: Final = FORM_ROWS.columns("answer/ID", json_of(Answer), "an answer")
 ORDER: Final = FORM_ROWS.columns(
     "order/POSITION", MARK, "an answer, by its time; not in anonymous forms"
+)
+UNDECIDED: Final = FORM_ROWS.columns(
+    "undecided/POSITION",
+    MARK,
+    "an answer that awaits a decision, unless it is older than the need for approval",
 )
 FURTHER: Final = FORM_ROWS.columns(
     "further/PERSON/POSITION",

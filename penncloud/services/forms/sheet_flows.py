@@ -18,6 +18,7 @@ from msgspec.structs import replace
 
 from penncloud.platform.i18n import message_of, tr, translate, trc
 from penncloud.platform.i18n.locales import reader_locale, speaking
+from penncloud.platform.scheduling.wall_clock import is_pending
 from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.base.notifications import Notification
 from penncloud.services.base.parts import PAUSE_WHILE_OFF_S
@@ -44,6 +45,9 @@ from penncloud.store.table import Conflict
 _BATCH_CHARS: Final = 120_000  # With 6 bytes of JSON for each, they still fit into one change.
 _CELL_OVERHEAD_CHARS: Final = 4
 _BUSY_PAUSE_S: Final = 60.0
+# A run reads all answers and rows. With a pause in proportion, a busy form takes about 1% of a core.
+_ANSWERS_PER_PAUSE_S: Final = 40
+_MAX_PAUSE_S: Final = 120.0
 _KEY: Final = tr("Response ID")
 _STATUS: Final = tr("Status")
 _HEADINGS: Final = (
@@ -113,6 +117,9 @@ class SheetFlows:
             return None
         if not (common.parts.is_on("forms") and common.parts.is_on("spreadsheets")):
             return common.environment.now() + PAUSE_WHILE_OFF_S
+        pause_s = min(found.totals.answers / _ANSWERS_PER_PAUSE_S, _MAX_PAUSE_S)
+        if is_pending(flow.written_s + pause_s, common.environment.now(), pause_s):
+            return flow.written_s + pause_s
         try:
             with speaking(flow.locale):
                 await self._write(found, flow)
@@ -122,7 +129,10 @@ class SheetFlows:
             await self._end(found.form, flow, message_of(error))
         else:
             # What has changed during the run has a higher version, and has requested another run.
-            written = replace(flow, changes=found.totals.changes, waiting=(*found.totals.waiting,))
+            totals, now = found.totals, common.environment.now()
+            written = replace(
+                flow, changes=totals.changes, waiting=(*totals.waiting,), written_s=now
+            )
             await self._replace(form_id, flow, written)
         return None
 
