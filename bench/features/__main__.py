@@ -20,6 +20,7 @@ from pathlib import Path
 from tqdm import tqdm
 
 from bench.features import cases, report, sizes
+from bench.features.completeness import gaps
 from bench.features.growers import DIMENSIONS
 from bench.features.measuring import Bench
 
@@ -43,13 +44,16 @@ def _arguments() -> argparse.Namespace:
 
 def main() -> int:
     arguments = _arguments()
-    chosen = [each for each in cases.requests() if re.search(arguments.only, each.name)]
+    everything = cases.everything()
+    chosen = [each for each in everything if re.search(arguments.only, each.name)]
     if not chosen:
         raise SystemExit("No row matches. --list prints their names.")
     if arguments.list:
         print(*(each.name for each in chosen), sep="\n")
         return 0
     worlds = sizes.build(arguments.dimension or DIMENSIONS, arguments.seed, arguments.keep)
+    if missing := list(gaps(worlds[sizes.USUAL], everything)):
+        raise SystemExit("\n".join(missing))
     bench = Bench(worlds, arguments.samples, is_detailed=arguments.show)
     measured = bench.results(chosen, arguments.processes)
     results = list(tqdm(measured, total=len(chosen), disable=None, leave=False))

@@ -1,4 +1,4 @@
-"""What is timed: the rows of the table of rights, and the requests that it has no use for."""
+"""What is timed: the rows of the table of rights, a few more requests, the commands and the jobs."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from attrs import frozen
 
+from bench.features import commands, jobs
 from tests.rights.rows import (
     FEATURES,
     booking,
@@ -64,7 +65,7 @@ class Case:
 
     @property
     def is_repeatable(self) -> bool:
-        return not self.row.then
+        return not (self.row.then or self.row.request.startswith("JOB "))
 
     @property
     def name(self) -> str:
@@ -73,17 +74,17 @@ class Case:
         return f"{self.feature}: {request} [{self.role} at {self.thing.name}{refused}]"
 
 
-def requests() -> list[Case]:
+def everything() -> list[Case]:
     sections = [
         (feature.__name__.rpartition(".")[2], each)
         for feature in FEATURES
         for each in feature.SECTIONS
     ]
-    sections += [(each.name, each) for each in _MORE]
-    return [case for feature, section in sections for case in cases_of(feature, section)]
+    sections += [(each.name, each) for each in (*_MORE, *commands.SECTIONS, *jobs.sections())]
+    return [case for feature, section in sections for case in _cases_of(feature, section)]
 
 
-def cases_of(feature: str, section: Section) -> Iterator[Case]:
+def _cases_of(feature: str, section: Section) -> Iterator[Case]:
     for row in section.rows:
         for thing, role in dict.fromkeys(_actors(row, section.things)):
             yield Case(feature, thing, role, row)

@@ -98,6 +98,9 @@ def accounts(site: Site, numbers: range) -> None:
     for name in map(_person, numbers):
         wait(cloud.accounts.create_invited(name, f"{name}@example.org"))
         wait(cloud.people.update(site.world.key(name), full_name=site.contents.name()))
+    if not numbers.start:
+        wait(cloud.groups.create("everybody"))
+    wait(cloud.groups.add("everybody", *(site.world.key(_person(each)) for each in numbers)))
 
 
 @grows(PEOPLE, 20)

@@ -22,7 +22,9 @@ import penncloud.services
 import penncloud.web
 from bench.features import actions
 from bench.features.cases import Case
+from bench.features.commands import among_sample_files
 from bench.features.costs import Cost, cost_of, typical
+from bench.features.jobs import run_caused
 from bench.features.metered_table import MeteredTable
 from bench.features.sizes import USUAL, use
 from tests.rights.servers import Servers
@@ -32,6 +34,7 @@ from tests.rights.world import World
 STATES = ONCE, JOBS, REPEATED, CHANGED = "once", "jobs", "repeated", "changed"
 # One sample is enough for slow work.
 _SLOW_MS = 30
+_LONGEST_CASE_S = 900  # A pool does not notice that a process has died.
 
 _Samples = Iterator[tuple[str, Cost]]  # with their states
 
@@ -57,8 +60,9 @@ class Bench:
         gc.collect()
         gc.freeze()
         forks = multiprocessing.get_context("fork")
-        with forks.Pool(processes, gc.disable, maxtasksperchild=1) as pool:
-            yield from pool.imap(_run_task, range(len(cases)))
+        with among_sample_files(), forks.Pool(processes, gc.disable, maxtasksperchild=1) as pool:
+            results = pool.imap(_run_task, range(len(cases)))
+            yield from (results.next(_LONGEST_CASE_S) for _ in cases)
 
     def _measure(self, case: Case) -> Result:
         costs, failures = {}, {}
@@ -67,7 +71,7 @@ class Bench:
                 if size == USUAL:
                     take_samples = self._choose_samples(case)
                 costs[size] = _by_state(take_samples(case, worlds))
-            except Exception as error:  # noqa: BLE001 - one row must not end the run
+            except (Exception, SystemExit) as error:  # noqa: BLE001 - one row must not end the run
                 failures[size] = f"{type(error).__name__}: {error}"[:300]
                 worlds[0].servers.table.roll_back()
                 if size == USUAL:
@@ -79,7 +83,7 @@ class Bench:
         table = self._first.servers.table
         actions.prepare(self._first, case)()
         kinds = {row.partition(b"/")[0] for row, _, _ in table.written}
-        actions.run_caused_jobs(self._first, 0)
+        run_caused(self._first.servers, 0)
         table.roll_back()
         if kinds - {b"jobs"} or not case.is_repeatable:
             return self._write
@@ -95,7 +99,7 @@ class Bench:
             send = actions.prepare(world, case)
             first_write = len(table.written)
             request = self._cost(world, send)
-            jobs = self._cost(world, partial(_run_jobs, world, first_write))
+            jobs = self._cost(world, partial(run_caused, world.servers, first_write))
             table.roll_back()
             yield ONCE, request
             if jobs.writes:
@@ -121,13 +125,6 @@ class Bench:
 
 def _run_task(index: int) -> Result:
     return _task(index)
-
-
-def _run_jobs(world: World, first_write: int) -> int:
-    written = world.servers.table.written
-    before = len(written)
-    actions.run_caused_jobs(world, first_write)
-    return len(written) - before
 
 
 def _by_state(samples: _Samples) -> dict[str, Cost]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pickle
 import sys
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from itertools import count
 from pathlib import Path
 
@@ -14,6 +14,7 @@ from attrs import evolve
 from bench.features.contents import Contents
 from bench.features.growers import GROWERS, Grower, Site
 from bench.features.metered_table import MeteredTable
+from penncloud.services.base.declarations import convert_old_data
 from penncloud.services.base.migrations import DataVersion
 from tests.rights.rows import FEATURES, THINGS, calendars, chat, documents, files, mail
 from tests.rights.servers import Servers
@@ -44,22 +45,23 @@ def build(dimensions: Sequence[str], seed: int, keep: Path | None) -> dict[str, 
                 worlds[size] = _Loader(file).load()
             continue
         start_s = time.process_time()
-        worlds[size] = usual(seed) if size == USUAL else larger(worlds[USUAL], size, seed)
+        worlds[size] = _usual(seed) if size == USUAL else _larger(worlds[USUAL], size, seed)
         print(f"built {size} in {time.process_time() - start_s:.0f} s", file=sys.stderr)
         if path:
             _save(worlds[size], path)
     return worlds
 
 
-def usual(seed: int, growers: Iterable[Grower] = GROWERS) -> World:
+def _usual(seed: int) -> World:
     world = World(FEATURES, is_settled=True)
     migrations = world.servers.cloud.migrations
     world.servers.wait(migrations.advance(DataVersion(*[migrations.latest] * 3)))
+    world.servers.wait(convert_old_data(world.servers.cloud.features))  # as a server does first
     world.take_present()
-    return _grow(world, seed, {each: range(_count(each, seed, 1)) for each in growers})
+    return _grow(world, seed, {each: range(_count(each, seed, 1)) for each in GROWERS})
 
 
-def larger(world: World, dimension: str, seed: int) -> World:
+def _larger(world: World, dimension: str, seed: int) -> World:
     growers = [each for each in GROWERS if each.dimension == dimension]
     numbers = {each: range(_count(each, seed, 1), _count(each, seed, FACTOR)) for each in growers}
     return _grow(world, seed, numbers)

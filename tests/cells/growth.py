@@ -1,12 +1,9 @@
-"""What requests cost after a change, with some data and with ten times as much.
+"""Counts what some requests cost after a change, in an account of a given size.
 
-    python -m tests.cells.growth [SIZE]    prints a table for SIZE items of each kind, and for ten times that
-
-The answers have the same length at both sizes: further birthdays and events are in other months.
+The answers have the same length at all sizes: further birthdays and events are in other months.
 """
 
 import cProfile
-import sys
 from datetime import date, timedelta
 from functools import partial
 from pathlib import Path
@@ -133,17 +130,3 @@ def after_archiving(size):
     receive(account.servers, OWNER)
     counts["inbox after archiving and a new mail"] = account.count("GET /mail")
     return counts
-
-
-def main():
-    size = int(sys.argv[1]) if sys.argv[1:] else 150
-    print("| request | round trips | cells | calls |\n|---|---|---|---|")
-    for counts_at, items in ((after_changes, size), (after_archiving, 10 * size)):
-        small, large = counts_at(items), counts_at(10 * items)
-        for name in small:
-            pairs = (f"{a:,} → {b:,}" for a, b in zip(small[name], large[name], strict=True))
-            print(f"| {name} | {' | '.join(pairs)} |", flush=True)
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,4 @@
-"""Requests cost about the same with more data, also after a change. `growth` prints the counts."""
+"""Requests cost about the same with more data, also after a change. `bench.features` prints such counts."""
 
 from twisted.trial.unittest import SynchronousTestCase
 

@@ -207,6 +207,7 @@ EXECUTED_BY = {
     r"\S*python -m bench\.pages( .*)?": "tests.bench.test_pages.PagesTests",
     r"python -m bench\.(backups|grown|mail_disk|moving) .*": "tests.bench.test_real_mail.RealMailTests",
     r"python -m bench\.people( .*)?": "tests.bench.test_people.PeopleTests",
+    r"python -m bench\.features( .*)?": "tests.bench.test_features.RunTests",
     r"python -m bench\.micro( .*)?": "tests.bench.test_micro.MicroTests",
     r"python -m bench\.failover( .*)?": "tests.bench.test_failover.RealClientsTests",
     r"scripts/translations": "tests.languages.test_catalogues.CatalogueTests",

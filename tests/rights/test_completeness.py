@@ -5,10 +5,10 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 from twisted.trial.unittest import SynchronousTestCase
-from werkzeug.exceptions import HTTPException
 
 from penncloud import imap
 from tests.rights.attempts import world
+from tests.rights.operations import offered_routes, route_of
 from tests.rights.rows import SECTIONS, mail
 from tests.rights.servers import Servers
 from tests.rights.table import OWNER, SCOPES
@@ -40,26 +40,8 @@ class CompletenessTests(SynchronousTestCase):
 
     def test_each_route_and_method_has_a_row(self):
         routes = self.servers.web.application.url_map
-        patterns = {each.rule for each in routes.iter_rules()}
-
-        def operation(method, rule):
-            # A DAV tree has three patterns for the same handlers, and HEAD has that of GET.
-            root = rule.rule.removesuffix("<path:path>").removesuffix("/")
-            is_tree = {root, f"{root}/", f"{root}/<path:path>"} <= patterns
-            method = "GET" if method == "HEAD" and "GET" in rule.methods else method
-            return f"{method} {root if is_tree else rule.rule}"
-
-        def match(method, path):
-            method = "GET" if method in ("FOLLOW", "TYPE") else method
-            try:
-                return operation(method, routes.bind("").match(path, method, return_rule=True)[0])
-            except HTTPException:
-                return f"{method} {path}"
-
-        offered = {operation(x, rule) for rule in routes.iter_rules() for x in rule.methods}
-        tried = {match(*each) for each in _in_rows(r"^([A-Z]+) (/[^ ?]*)")}
-        example = 'changes("POST /memos/$memo/delete", EDIT)'
-        self.compare(offered - {"GET /events", "GET /push/ws"}, tried, example)
+        tried = {route_of(routes, each) for each in _in_rows(r"^.+")} - {None}
+        self.compare(offered_routes(routes), tried, 'changes("POST /memos/$memo/delete", EDIT)')
 
     def test_each_dav_report_has_a_row(self):
         offered, trees = set(), ("calendars/owner", "addressbooks/owner", "principals")
