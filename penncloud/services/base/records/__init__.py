@@ -14,7 +14,12 @@
 `Row` has the guarantees and errors of `Table`: one row in a mutation, and no query language.
 """
 
-from penncloud.services.base.records._cache import RowCache, current_reading, valid_until
+from penncloud.services.base.records._cache import (
+    CachedReads,
+    RowCache,
+    current_reading,
+    valid_until,
+)
 from penncloud.services.base.records._codecs import (
     BYTES,
     COUNTER,
@@ -57,6 +62,7 @@ __all__ = [
     "USED",
     "WHOLE_ROW",
     "AccountKey",
+    "CachedReads",
     "ChangeLog",
     "Codec",
     "Column",

@@ -5,14 +5,20 @@ not changed from before the first read until now, so the result is the one that 
 Which rows a computation needs is known from the last time. A result that needed others is not kept.
 
 A row's *stamp* is a value that changes with every write to the row.
+
+All groups are in one row, which changes much more often than any of them. So a result can also depend on
+single cells, see `LargeValues`. When their row has a new stamp, they are read again and compared.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from contextvars import ContextVar
-from typing import Final, TypeVar
+from functools import partial
+from typing import Any, Final, TypeVar
 
 from msgspec import Struct
 
@@ -24,35 +30,55 @@ from penncloud.store.table import Cell, StorageFailed, Table, Unavailable
 _OBJECT_BYTES: Final = 300
 _ROW_BYTES: Final = 120
 _STAMPS_S: Final = 2.0
-# A result that needs more rows is not kept. This has room for the longest list of chat channels.
-_MAX_ROWS: Final = 1024
+# A result that needs more rows and single cells is not kept. This has room for a thousand groups or sharers.
+_MAX_ROWS: Final = 8192
+# Single cells are compared by their versions and by this many bytes.
+HEAD_BYTES: Final = 1024
+MAX_READS_BYTES: Final = 48 * 1024 * 1024
 
 V = TypeVar("V")
+# The `_fingerprint` of each cell, by row and column.
+_Cells = dict[tuple[bytes, bytes], tuple[int, int]]
 
 
 class Reading(Struct, eq=False):
-    """The rows that a computation has read so far, and the time until which its result is valid."""
+    """The rows and single cells that a computation has read so far, and until when its result is valid."""
 
     rows: dict[bytes, None] = {}  # an ordered set
+    cells: _Cells = {}
     size_bytes: int = 0
     until: float = math.inf
 
     def add(self, rows: Iterable[bytes], size_bytes: int, until: float = math.inf) -> None:
         # Bounded, because a background task that the computation starts keeps adding rows.
         if len(self.rows) <= _MAX_ROWS:
-            self.rows.update(dict.fromkeys(rows))
+            for row in rows:
+                self.rows[row] = None
         self.size_bytes += size_bytes
         self.until = min(self.until, until)
 
+    def add_cell(self, row: bytes, column: bytes, cell: Cell | None) -> None:
+        """Depend on one cell of a row. The first `HEAD_BYTES` of its value must change with the rest."""
+        self.add_cells({(row, column): _fingerprint(cell)})
+
+    def add_cells(self, cells: _Cells) -> None:
+        if len(self.cells) <= _MAX_ROWS:
+            for key, fingerprint in cells.items():
+                if self.cells.setdefault(key, fingerprint) != fingerprint:
+                    self.until = 0  # The result is made from two versions of the cell.
+
     async def note(
-        self, row: bytes, read: Awaitable[V], cells_of: Callable[[V], Iterable[Cell | None]]
+        self,
+        rows: Iterable[bytes],
+        read: Awaitable[V],
+        cells_of: Callable[[V], Iterable[Cell | None]],
     ) -> V:
         try:
             result = await read
         except BaseException:
             self.until = 0  # If the caller catches the error, its result is incomplete.
             raise
-        self.add((row,), sum([2 * len(x.value) + _OBJECT_BYTES for x in cells_of(result) if x]))
+        self.add(rows, sum([2 * len(x.value) + _OBJECT_BYTES for x in cells_of(result) if x]))
         return result
 
 
@@ -68,10 +94,19 @@ def valid_until(unix_s: float) -> None:
 
 
 class _Result[V](Struct, eq=False):
+    """A cached result. `stamps` are those of `whole_rows`, followed by those of the rows of `cells`."""
+
     value: V
+    whole_rows: tuple[bytes, ...]
+    cells: _Cells
     stamps: list[int]
     size_bytes: int
     until: float
+
+    def may_be_current(self, stamps: list[int]) -> bool:
+        """Return whether the result is still valid if its `cells` are unchanged."""
+        count = len(self.whole_rows)
+        return bool(self.cells) and self.stamps[:count] == stamps[:count] and all(stamps)
 
 
 class RowCache[K: Hashable, V]:
@@ -108,24 +143,40 @@ class RowCache[K: Hashable, V]:
         """
         rows, kept = self._known.peek(key) or ((), None)
         stamps = await self._stamps(rows, (key,))
-        if kept is not None and self._reuse(kept, rows, stamps):
-            return kept.value
+        if kept is not None:
+            if kept.stamps != stamps and kept.may_be_current(stamps):
+                await self._renew([(kept, stamps)])
+            if kept.stamps == stamps and kept.until > self._now():
+                self._reuse([kept])
+                return kept.value
         return await self._compute(key, compute, dict(zip(rows, stamps, strict=True)))
 
     async def get_many(self, computes: Mapping[K, Callable[[], Awaitable[V]]]) -> list[V]:
         """Like `get` for several independent results, which are validated in one round trip."""
-        known = {key: self._known.peek(key) or ((), None) for key in computes}
-        asked = tuple({row: None for rows, _ in known.values() for row in rows})
-        stamps = dict(zip(asked, await self._stamps(asked, known), strict=True))
-        values = {
-            key: kept.value
-            for key, (rows, kept) in known.items()
-            if kept is not None and self._reuse(kept, rows, [stamps[row] for row in rows])
-        }
-        if missing := [key for key in known if key not in values]:
-            computed = await gather(self._compute(key, computes[key], stamps) for key in missing)
-            values.update(zip(missing, computed, strict=True))
-        return [values[key] for key in known]
+        return await self.get_each(list(computes), lambda key: computes[key]())
+
+    async def get_each(self, keys: Sequence[K], compute: Callable[[K], Awaitable[V]]) -> list[V]:
+        """Like `get_many`, for results of one function of the key."""
+        known = [self._known.peek(key) or ((), None) for key in keys]
+        asked = tuple({row: None for rows, _ in known for row in rows})
+        stamps = dict(zip(asked, await self._stamps(asked, keys), strict=True))
+        found = [(kept, [stamps[row] for row in rows]) for rows, kept in known]
+        if doubtful := [
+            (kept, new)
+            for kept, new in found
+            if kept is not None and kept.stamps != new and kept.may_be_current(new)
+        ]:
+            await self._renew(doubtful)
+        now = self._now()
+        valid = [x if x and x.stamps == new and x.until > now else None for x, new in found]
+        self._reuse([each for each in valid if each])
+        computed = await gather(
+            self._compute(key, partial(compute, key), stamps)
+            for key, kept in zip(keys, valid, strict=True)
+            if not kept
+        )
+        computed.reverse()
+        return [kept.value if kept else computed.pop() for kept in valid]
 
     async def _stamps(self, rows: tuple[bytes, ...], keys: Iterable[K]) -> list[int]:
         try:
@@ -136,14 +187,32 @@ class RowCache[K: Hashable, V]:
                 self._known.discard(key)
             return [0] * len(rows)
 
-    def _reuse(self, kept: _Result[V], rows: tuple[bytes, ...], stamps: list[int]) -> bool:
-        """Return whether a cached result is still valid. If so, an outer computation inherits its rows."""
-        if kept.stamps != stamps or kept.until <= self._now():
-            return False
+    async def _renew(self, results: Sequence[tuple[_Result[V], list[int]]]) -> None:
+        """Give results their new stamps, if the single cells on which they depend are unchanged."""
+        columns = defaultdict(set)
+        for kept, _ in results:
+            for row, column in kept.cells:
+                columns[row].add(column)
+        present: _Cells = {}
+        with suppress(Unavailable, StorageFailed):
+            for row, names in columns.items():
+                asked = sorted(names)
+                cells = await self._table.get_many(
+                    row, asked, max_value=HEAD_BYTES, deadline_s=_STAMPS_S
+                )
+                for column, cell in zip(asked, cells, strict=True):
+                    present[row, column] = _fingerprint(cell)
+        for kept, stamps in results:
+            if kept.cells.items() <= present.items():
+                kept.stamps = stamps
+
+    def _reuse(self, results: Sequence[_Result[V]]) -> None:
+        """Count valid results as hits, and let an outer computation inherit their rows."""
+        self._known.lookups.hits += len(results)
         if (outer := current_reading()) is not None:
-            outer.add(rows, kept.size_bytes, kept.until)
-        self._known.lookups.hits += 1
-        return True
+            for each in results:
+                outer.add(each.whole_rows, each.size_bytes, each.until)
+                outer.add_cells(each.cells)
 
     async def _compute(
         self, key: K, compute: Callable[[], Awaitable[V]], before: dict[bytes, int]
@@ -159,16 +228,26 @@ class RowCache[K: Hashable, V]:
                 _reading.set(outer)
             if outer is not None:
                 outer.add(reading.rows, reading.size_bytes, reading.until)
-        rows = tuple(reading.rows)
-        if len(rows) > _MAX_ROWS or reading.until <= self._now():
+                outer.add_cells(reading.cells)
+        if len(reading.rows) + len(reading.cells) > _MAX_ROWS or reading.until <= self._now():
             self._known.discard(key)
             return value
+        cells = {name: each for name, each in reading.cells.items() if name[0] not in reading.rows}
+        whole_rows = tuple(reading.rows)
+        rows = whole_rows + tuple({row: None for row, _ in cells})
         stamps = [before.get(row, 0) for row in rows]
         kept = None
         # A key can contain a string of any length from a client.
-        size_bytes = _ROW_BYTES * len(rows) + _text_bytes(key)
+        size_bytes = _ROW_BYTES * len(rows) + _OBJECT_BYTES * len(cells) + _text_bytes(key)
         if all(stamps):
-            kept = _Result(value, stamps, self._size(value, reading), reading.until)
+            kept = _Result(
+                value=value,
+                whole_rows=whole_rows,
+                cells=cells,
+                stamps=stamps,
+                size_bytes=self._size(value, reading),
+                until=reading.until,
+            )
             size_bytes += kept.size_bytes
         self._known.put(key, (rows, kept), size_bytes=size_bytes)
         return value
@@ -177,6 +256,41 @@ class RowCache[K: Hashable, V]:
         if self._size_of is not None:
             return self._size_of(value)
         return _text_bytes(value) if isinstance(value, str | bytes) else reading.size_bytes
+
+
+class CachedReads:
+    """Reads the same thing for many owners, such as the mailboxes of a user's groups, in one round trip.
+
+    Each owner's result is cached on its own, so a change costs only the reads of that owner.
+    """
+
+    def __init__(self, table: Table, now: Callable[[], float]) -> None:
+        self.table = table
+        self._results: RowCache[tuple[Any, ...], Any] = RowCache(
+            "reads_by_owner", table, MAX_READS_BYTES, now
+        )
+
+    async def map[*Shared, Item: Hashable, Result](
+        self,
+        read: Callable[[*Shared, Item], Awaitable[Result]],
+        items: Iterable[Item],
+        *shared: *Shared,
+    ) -> list[Result]:
+        """Return `await read(*shared, item)` for each item. The rules of `RowCache.get` apply.
+
+        The function and its arguments are the key. So pass values, and objects that outlive the request.
+        """
+        keys = [(read, *shared, item) for item in items]
+        return await self._results.get_each(keys, _call) if keys else []
+
+
+def _call(key: tuple[Any, ...]) -> Any:
+    return key[0](*key[1:])
+
+
+def _fingerprint(cell: Cell | None) -> tuple[int, int]:
+    # With the value, because a restored cloud can repeat versions.
+    return (0, 0) if cell is None else (cell.version, hash(cell.value[:HEAD_BYTES]))
 
 
 def _text_bytes(value: object) -> int:

@@ -3,6 +3,8 @@
 A large value begins with a digest of its content. A process that has decoded it reads only that beginning
 from then on. So each use still asks the store and sees every confirmed change, at a cost that does not depend
 on the size. Versions alone would not do, because a backup or a restored cloud can repeat them.
+
+A `RowCache` result depends only on the cells that are read here by name, and not on the rest of their row.
 """
 
 from __future__ import annotations
@@ -14,14 +16,13 @@ from typing import Final
 from attrs import evolve
 
 from penncloud.platform.cache import Cache
+from penncloud.services.base.records._cache import HEAD_BYTES, current_reading
 from penncloud.services.base.records._codecs import Codec
 from penncloud.services.base.records._columns import Column, Slot, Span
-from penncloud.services.base.records._rows import ReadOnlyRow
+from penncloud.services.base.records._rows import ReadOnlyRow, UntrackedRow
 from penncloud.store.table import Cell
 from penncloud.store.wire.limits import MAX_VALUE_BYTES
 
-# Values up to this size are always read whole.
-_HEAD_BYTES: Final = 1024
 _DIGEST_START: Final = b'{"digest":"'
 _DIGEST_CHARS: Final = 32
 _DIGEST_BYTES: Final = len(b'"digest":"",') + _DIGEST_CHARS
@@ -49,7 +50,23 @@ def lacks_digest[V](slot: Slot[V]) -> bool:
 
 
 def _needs_digest(size: int) -> bool:
-    return _HEAD_BYTES < size <= MAX_VALUE_BYTES - _DIGEST_BYTES
+    return HEAD_BYTES < size <= MAX_VALUE_BYTES - _DIGEST_BYTES
+
+
+def _untracked(row: ReadOnlyRow) -> ReadOnlyRow:
+    return UntrackedRow(row.table, row.name, row.deadline_s)
+
+
+def _tracked[V](row: ReadOnlyRow, slots: list[Slot[V]]) -> list[Slot[V]]:
+    """Return slots, after making the running `RowCache` computation depend on their cells."""
+    if (reading := current_reading()) is not None:
+        for slot in slots:
+            cell = slot.cell
+            if cell and cell.size > HEAD_BYTES and not cell.value.startswith(_DIGEST_START):
+                reading.add((row.name,), 0)
+            else:
+                reading.add_cell(row.name, slot.column.name, cell)
+    return slots
 
 
 class LargeValues[V]:
@@ -64,18 +81,19 @@ class LargeValues[V]:
 
     async def read(self, row: ReadOnlyRow, column: Column[V]) -> Slot[V]:
         if self._kept.peek(column.name) is None:
-            return self._keep(await row.read(column))
+            return _tracked(row, [self._keep(await _untracked(row).read(column))])[0]
         return (await self.read_many(row, [column]))[0]
 
     async def read_many(self, row: ReadOnlyRow, columns: list[Column[V]]) -> list[Slot[V]]:
+        row = _untracked(row)
         has_kept = any(self._kept.peek(each.name) for each in columns)
-        slots = await row.read_many(columns, max_value=_HEAD_BYTES if has_kept else None)
-        return await self._complete(row, slots)
+        slots = await row.read_many(columns, max_value=HEAD_BYTES if has_kept else None)
+        return _tracked(row, await self._complete(row, slots))
 
     async def values(self, row: ReadOnlyRow, span: Span[str, V]) -> list[V]:
         """Return all values of a span whose length is bounded."""
         found: list[V] = []
-        async for page in row.pages(span, max_value=_HEAD_BYTES if self._kept else None):
+        async for page in row.pages(span, max_value=HEAD_BYTES if self._kept else None):
             slots = await self._complete(row, [Slot(each.column, each.cell) for each in page])
             found += [each.value for each in slots if each.value is not None]
         return found
@@ -102,11 +120,11 @@ class LargeValues[V]:
     def _keep(self, slot: Slot[V]) -> Slot[V]:
         """Keep the value of a cell that was read whole, if it has a digest."""
         cell = slot.cell
-        if cell is None or cell.size <= _HEAD_BYTES or not cell.value.startswith(_DIGEST_START):
+        if cell is None or cell.size <= HEAD_BYTES or not cell.value.startswith(_DIGEST_START):
             self._kept.discard(slot.column.name)
             return slot
         self._kept.lookups.misses += 1
-        head = evolve(cell, value=cell.value[:_HEAD_BYTES])
+        head = evolve(cell, value=cell.value[:HEAD_BYTES])
         value = self._prepare(slot.column.decode(cell))
         self._kept.put(cell.col, (head, value), size_bytes=_MEMORY_FACTOR * cell.size)
         return Slot(slot.column, cell, value)

@@ -261,7 +261,7 @@ class ReadOnlyRow:
     ) -> Awaitable[_A]:
         """Record the read as a dependency of the running `RowCache` computation, if there is one."""
         reading = current_reading()
-        return read if reading is None else reading.note(self.name, read, cells_of)
+        return read if reading is None else reading.note((self.name,), read, cells_of)
 
     def _cell(self, name: bytes) -> Awaitable[Cell | None]:
         read = self.table.get(self.name, name, deadline_s=self.deadline_s)
@@ -356,6 +356,16 @@ class Row(ReadOnlyRow):
     async def delete_all_but(self, column: Column[Any]) -> None:
         await delete_all(self.table, self.name, b"", column.name)
         await delete_all(self.table, self.name, after(column.name), b"")
+
+
+class UntrackedRow(ReadOnlyRow):
+    """A row on which a `RowCache` result does not depend as a whole. Its reader declares the cells."""
+
+    def _noted(
+        self, read: Awaitable[_A], cells_of: Callable[[_A], Iterable[Cell | None]]
+    ) -> Awaitable[_A]:
+        reading = current_reading()
+        return read if reading is None else reading.note((), read, cells_of)
 
 
 def _cells_with_ranges(found: tuple[list[Cell | None], list[Page]]) -> Iterable[Cell | None]:
