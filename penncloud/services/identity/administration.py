@@ -493,7 +493,7 @@ class OwnGroups:
     _user: str
 
     async def all(self) -> list[Group]:
-        return await self._groups.find_all(await self._groups.of(self._user))
+        return await self._groups.joined(self._user)
 
     async def get(self, name: str) -> Group:
         for group in await self._groups.find_all([name] if is_valid_name(name) else []):

@@ -123,7 +123,7 @@ class GivenAccess:
 
     async def _managed_by(self, user: str) -> list[tuple[str, Given]]:
         """Return the shares and links that a user may change, each with its owner."""
-        groups = await self._groups.find_all(await self._groups.of(user))
+        groups = await self._groups.joined(user)
         sources = [each for each in self._sources if self._parts.is_on(*each.parts)]
         places = [(source, user) for source in sources]
         places += [(x, group.name) for x in sources for group in groups if x.may_share(group, user)]

@@ -21,6 +21,7 @@ from __future__ import annotations
 
 import hashlib
 import math
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import partial
@@ -28,11 +29,12 @@ from itertools import compress
 from typing import Annotated, Any, Final
 
 import msgspec
-from attrs import frozen
+from attrs import evolve, frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr, trn
+from penncloud.platform.scheduling.long_work import chunks
 from penncloud.platform.stored import Stored, keep_unknown, unknown_fields
 from penncloud.services.base.concurrency import both, gather, gather_limited, retry_on_conflict
 from penncloud.services.base.declarations import Feature
@@ -40,6 +42,7 @@ from penncloud.services.base.records import (
     MARK,
     TEXT,
     UNKNOWN,
+    CachedReads,
     Column,
     Columns,
     Identity,
@@ -64,6 +67,7 @@ from penncloud.services.identity.group_changes import AccessStamp, read_group_st
 from penncloud.services.identity.groups import Groups, find_group, group_members
 from penncloud.services.identity.rows import Group, find_guest, is_guest
 from penncloud.store.table import Conflict, SubOperation, Table, Unavailable
+from penncloud.store.wire.limits import MAX_GET_RANGES, MAX_SCAN_CELLS
 
 MAX_GRANTS: Final = 1000
 GRANT_ROWS: Final = RowKind(
@@ -72,6 +76,8 @@ GRANT_ROWS: Final = RowKind(
 )
 _GROUP: Final = "@"
 _AT_ONCE: Final = 16
+# For more items, all grants of their owner are read, of which there are at most `MAX_GRANTS`.
+_MAX_LOOKED_UP: Final = 4 * MAX_GET_RANGES
 
 
 class CannotGrant(PennCloudError):
@@ -241,6 +247,7 @@ class Grants:
     _accounts: Accounts
     _groups: Groups
     _features: Sequence[Feature]
+    _reads: CachedReads
 
     @property
     def audiences(self) -> Audiences:
@@ -248,7 +255,7 @@ class Grants:
 
     def through(self, table: Table) -> Grants:
         """Return a `Grants` that reads and writes through another view of the table."""
-        return Grants(table, self._environment, self._accounts, self._groups, self._features)
+        return evolve(self, table=table)
 
     def cells_of_right(
         self, feature: str, item: str, user: str
@@ -302,32 +309,22 @@ class Grants:
     async def accesses(
         self, feature: str, items: Mapping[str, Sequence[str]], user: str
     ) -> dict[tuple[str, str], Access]:
-        """Return a user's access to many items, keyed by (owner, item). It takes two reads per owner.
+        """Return a user's access to many items, keyed by (owner, item). It mostly takes two reads per owner.
 
         `items` has the items of each owner. The results are those of `access`.
-        A new member of a group has its rights here only when `Groups.follow` has ended.
         """
-        groups = await self._groups.candidates(user) if items else []
-        names = [user, *(_GROUP + group for group in (*groups, AUDIENCE))]
         without_account: set[str] = set()
 
         async def read(owner: str) -> list[Grant]:
-            row, given = self._open(feature, owner)
-            keys = [(item, name) for item in items[owner] for name in names]
-            columns = [given[key] for key in keys]
-            loaded, account = await both(
-                row.load(columns),
+            found, account = await both(
+                self._to_user_or_groups(feature, owner, items[owner], user),
                 find_account(self._table, owner),
             )
             if account is None:
                 without_account.add(owner)
             elif account.is_suspended(self._environment.now()):
                 return []
-            return [
-                _grant(owner, key, stored)
-                for key, column in zip(keys, columns, strict=True)
-                if (stored := loaded[column].value)
-            ]
+            return found
 
         grants = [grant for each in await gather(map(read, items)) for grant in each]
         asked = [each for each in grants if each.audience]
@@ -347,6 +344,38 @@ class Grants:
                 rights[key] = Access(rights[key].inherent, (*rights[key].grants, grant))
         off = {name for name, group in found.items() if self._is_switched_off(feature, group)}
         return {key: Access() if key[0] in off else each for key, each in rights.items()}
+
+    async def _to_user_or_groups(
+        self, feature: str, owner: str, items: Sequence[str], user: str
+    ) -> list[Grant]:
+        """Return the grants of some items to a user, to any group and to audiences, with the user's first."""
+        wanted = dict.fromkeys(items)
+        if len(wanted) > _MAX_LOOKED_UP:
+            found = await self._scan(feature, owner, "")
+        else:
+            reads = (self._load(feature, owner, x, user) for x in chunks(wanted, MAX_GET_RANGES))
+            found = [grant for some in await gather(reads) for grant in some]
+        grants = [x for x in found if x.item in wanted and (x.is_group or x.grantee == user)]
+        return sorted(grants, key=lambda each: (each.is_group, bool(each.audience)))
+
+    async def _load(self, feature: str, owner: str, items: Sequence[str], user: str) -> list[Grant]:
+        """Return the grants of a few items to a user and to all groups, mostly with one read."""
+        row, given = self._open(feature, owner)
+        spans = {item: given.starting_with(f"{item}/{_GROUP}") for item in items}
+        loaded = await row.load(
+            [given[item, user] for item in items],
+            [span.first(MAX_SCAN_CELLS // len(items)) for span in spans.values()],
+        )
+        found = []
+        for item, span in spans.items():
+            if own := loaded[given[item, user]].value:
+                found.append(_grant(owner, (item, user), own))
+            if (page := loaded.page(span)).more:
+                of_groups = await self._scan(feature, owner, f"{item}/{_GROUP}")
+            else:
+                of_groups = [_grant(owner, each.key, each.value) for each in page]
+            found += [each for each in of_groups if each.item == item and each.is_group]
+        return found
 
     async def granted(self, feature: str, owner: str, item: str, user: str) -> Right:
         """Return the highest level granted to a user or the user's groups for an item.
@@ -401,11 +430,20 @@ class Grants:
         check access.
         """
         groups = [name] if is_group else await self._groups.of(name)
-        found = []
-        for grantee in ([] if is_group else [name]) + [_GROUP + group for group in groups]:
-            indexed = await self._indexed(feature, grantee.removeprefix(_GROUP))
-            found += await gather(self._find(feature, *each, grantee) for each in indexed)
-        return [grant for grant in found if grant is not None]
+        grantees = ([] if is_group else [name]) + [_GROUP + group for group in groups]
+        indexes = await self._indexes(feature, [each.removeprefix(_GROUP) for each in grantees])
+        keys = [
+            (owner, (item, grantee))
+            for grantee, index in zip(grantees, indexes, strict=True)
+            for owner, item in index
+        ]
+        by_owner = defaultdict(list)
+        for owner, key in keys:
+            by_owner[owner].append(key)
+        found = {}
+        for grants in await gather(self._find_many(feature, *each) for each in by_owner.items()):
+            found |= {(x.owner, (x.item, _stored_name(x))): x for x in grants}
+        return [found[each] for each in keys if each in found]
 
     async def sources_of_received(self, feature: str, user: str) -> tuple[set[bytes], set[str]]:
         """Return the store rows and the groups to watch for changes in what is shared with a user.
@@ -414,7 +452,7 @@ class Grants:
         can be those of users.
         """
         names = [user, *await self._groups.of(user)]
-        indexes = await gather(self._indexed(feature, name) for name in names)
+        indexes = await self._indexes(feature, names)
         owners = {owner for index in indexes for owner, _ in index}
         rows = {self.watched_row(feature, owner) for owner in owners}
         return {*rows, *map(GRANT_ROWS.row, names)}, {*names, *owners}
@@ -633,7 +671,7 @@ class Grants:
         """Delete all grants from and to a user or group, in all features."""
         for feature in self._features:
             await self.delete_given(feature.name, name)
-            for owner, item in await self._indexed(feature.name, name):
+            for owner, item in await _read_index(self._reads, feature.name, name):
                 await self.revoke(feature.name, owner, item, name)
         await GRANT_ROWS.open(self._table, name).delete_all()
 
@@ -665,6 +703,13 @@ class Grants:
         stored = await row.get(given[item, name])
         return stored and _grant(owner, (item, name), stored)
 
+    async def _find_many(
+        self, feature: str, owner: str, keys: Sequence[tuple[str, str]]
+    ) -> list[Grant]:
+        row, given = self._open(feature, owner)
+        found = zip(keys, await row.get_many([given[each] for each in keys]), strict=True)
+        return [_grant(owner, key, stored) for key, stored in found if stored]
+
     async def _scan(self, feature: str, owner: str, start: str) -> list[Grant]:
         row, given = self._open(feature, owner)
         return [
@@ -673,9 +718,8 @@ class Grants:
             for key, stored in zip(page.keys(), page.values(), strict=True)
         ]
 
-    async def _indexed(self, feature: str, grantee: str) -> list[tuple[str, str]]:
-        """Return the (owner, item) pairs that the lookup index lists as shared with a user or group."""
-        return await self._index(grantee).keys(_RECEIVED.under(feature))
+    async def _indexes(self, feature: str, grantees: Sequence[str]) -> list[list[tuple[str, str]]]:
+        return await self._reads.map(_read_index, grantees, self._reads, feature)
 
     async def _put(
         self, feature: str, grant: Grant, *, conditions: Sequence[SubOperation] = ()
@@ -706,6 +750,11 @@ class Grants:
         if kind is None:
             return GRANT_ROWS.open(self._table, owner), GIVEN_GRANTS.under(feature)
         return kind.open(self._table, owner), INLINE_GRANTS
+
+
+async def _read_index(reads: CachedReads, feature: str, grantee: str) -> list[tuple[str, str]]:
+    """Return the (owner, item) pairs that the lookup index lists as shared with a user or group."""
+    return await GRANT_ROWS.open(reads.table, grantee).keys(_RECEIVED.under(feature))
 
 
 def _check_number(given: Sequence[Grant]) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final
 
 import msgspec
@@ -20,7 +21,7 @@ from penncloud.services.base.concurrency import TaskPool, gather, retry_on_confl
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.edits import NO_BASE, Base, values_of
 from penncloud.services.base.jobs.queue import JobKind, Jobs
-from penncloud.services.base.records import MARK, TEXT, RowKind
+from penncloud.services.base.records import MARK, TEXT, RowCache, RowKind
 from penncloud.services.formats.addresses import comparable, parse_address
 from penncloud.services.identity.accounts import (
     Account,
@@ -74,6 +75,10 @@ _DELETED: Final = "(deleted)"  # nobody's name
 _MEMBERS_AT_ONCE: Final = 8
 # For more users, reading all groups is cheaper than the index.
 _MAX_LOOKED_UP: Final = 1000
+# So many groups are decoded in the time that it takes to validate cached ones.
+_FEW_GROUPS: Final = 8
+MAX_CACHED_BYTES: Final = 16 * 1024 * 1024
+_NAME_BYTES: Final = 70
 
 
 class NoSuchGroup(PennCloudError):
@@ -132,6 +137,12 @@ class Groups:
         self._accounts = accounts
         self._jobs = jobs
         self._features = features
+        self._groups: RowCache[str, Group | None] = RowCache(
+            "groups", table, MAX_CACHED_BYTES, now, _size_of
+        )
+        self._candidates: RowCache[str, list[str]] = RowCache(
+            "memberships", table, MAX_CACHED_BYTES, now, lambda names: _NAME_BYTES * len(names)
+        )
 
     async def create(
         self, name: str, description: str = "", members: Collection[str] = ()
@@ -190,13 +201,18 @@ class Groups:
 
     async def of(self, user: str) -> list[str]:
         """Return the names of a user's groups in alphabetical order."""
-        return (await self.of_each([user]))[user]
+        return [each.name for each in await self.joined(user)]
+
+    async def joined(self, user: str) -> list[Group]:
+        """Return a user's groups in the order of their names."""
+        groups = await self.find_all(await self.candidates(user))
+        return [each for each in groups if user in each.members]
 
     async def of_each(self, users: Sequence[str]) -> dict[str, list[str]]:
         """Return the group names of each given user. Each group is read once."""
         if len(users) <= _MAX_LOOKED_UP:
             indexed = await gather(map(self._indexed_groups, chunks(users, MAX_GET_RANGES)))
-            groups = await self.find_all(sorted({name for names in indexed for name in names}))
+            groups = await read_groups(self._table, sorted({x for names in indexed for x in names}))
         else:
             groups = await self.all()
         found: dict[str, list[str]] = {user: [] for user in users}
@@ -217,13 +233,16 @@ class Groups:
             names += await self._index.keys(span) if page.more else page.keys()
         return names
 
-    async def candidates(self, user: str) -> list[str]:
+    async def candidates(self, user: str) -> Sequence[str]:
         """Return a user's group names from the index alone, which can include groups just left."""
-        return await self._index.keys(_GROUPS_OF_USERS.under(user))
+        return await self._candidates.get(user, partial(self._indexed_groups, [user]))
 
     async def find_all(self, names: Sequence[str]) -> list[Group]:
         """Return the groups with these names, skipping any that don't exist."""
-        return await read_groups(self._table, names)
+        if len(names) <= _FEW_GROUPS:
+            return await read_groups(self._table, names)
+        found = await self._groups.get_each(names, partial(find_group, self._table))
+        return [each for each in found if each is not None]
 
     async def add(self, name: str, *users: str, is_delegated: bool = False) -> Group:
         """Add users or guests to a group. Raises NoSuchGroup, NoSuchAccount.
@@ -432,6 +451,12 @@ class Groups:
         if slot is None or slot.value is None or slot.value.is_leaving:
             raise NoSuchGroup(tr("There is no group {name}.", name=name))
         return slot.value, slot.version
+
+
+def _size_of(group: Group | None) -> int:
+    if group is None:
+        return 0
+    return 10 * len(msgspec.json.encode(group))
 
 
 def _checked_put(name: str, group: Group) -> PutCell:

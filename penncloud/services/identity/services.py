@@ -19,6 +19,7 @@ from penncloud.services.base.jobs.queue import Jobs
 from penncloud.services.base.migrations import Migrations
 from penncloud.services.base.notifications import Notifications
 from penncloud.services.base.parts import Parts
+from penncloud.services.base.records import CachedReads
 from penncloud.services.base.throttle import Throttle
 from penncloud.services.identity.accounts import Accounts
 from penncloud.services.identity.cloud_settings import CloudSettings
@@ -207,7 +208,18 @@ class IdentityServices:
 
     @cached_property
     def grants(self) -> Grants:
-        return Grants(self.table, self.environment, self.accounts, self.groups, self.features)
+        return Grants(
+            table=self.table,
+            environment=self.environment,
+            accounts=self.accounts,
+            groups=self.groups,
+            features=self.features,
+            reads=self.reads,
+        )
+
+    @cached_property
+    def reads(self) -> CachedReads:
+        return CachedReads(self.table, self.environment.now)
 
     @cached_property
     def invitations(self) -> Invitations:

@@ -9,7 +9,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from penncloud.services.base.declarations import Feature
-from penncloud.services.base.records import RowKind
+from penncloud.services.base.records import CachedReads, RowKind
 from penncloud.services.base.rights import Edit, Manage, NotAllowed, Read, Right, check_right
 from penncloud.services.identity.accounts import ACCOUNT
 from penncloud.services.identity.audiences import AUDIENCE, AudienceSource
@@ -81,7 +81,10 @@ class GrantsCase(IdentityCase):
         super().setUp()
         self.groups, memos = self.cloud.groups, Memos(self.table)
         self.rooms, features = memos.rooms.people, [Boards(self.table), memos]
-        self.grants = Grants(self.table, self.environment, self.accounts, self.groups, features)
+        reads = CachedReads(self.table, self.environment.now)
+        self.grants = Grants(
+            self.table, self.environment, self.accounts, self.groups, features, reads
+        )
         self.do(self.groups.create("lab", members=["bob", "carl"]))
 
     def call(self, method, *arguments, **options):
