@@ -186,7 +186,7 @@ class GivenSharesTests(CostCase):
 
 
 class ReceivedSharesTests(CostCase):
-    """Listings check the rights, which are stored with their owners. So each owner has a cost there."""
+    """Rights are stored with their owners, but one request validates those of all of them."""
 
     async def add(self, number):
         owner = f"user{number % self.owners}"
@@ -218,21 +218,18 @@ class ReceivedSharesTests(CostCase):
 
     async def added_requests(self, owners, is_changing=True):
         self.owners, self.is_changing = owners, is_changing
-        small, large = await self.costs(5), await self.costs(25)
+        small, large = await self.costs(10), await self.costs(30)
         return {name: (large[name]["requests"] - small[name]["requests"]) / 20 for name in small}
 
     async def test_more_shares_of_an_owner_take_no_more_requests(self):
         self.assertEqual(set((await self.added_requests(owners=1)).values()), {0})
 
     async def test_owners_take_no_requests_in_polls_without_a_change(self):
-        added = await self.added_requests(owners=25, is_changing=False)
+        added = await self.added_requests(owners=30, is_changing=False)
         self.assertEqual((added["ETag of the root"], added["page of the root"]), (0, 0))
 
-    async def test_owners_take_a_few_requests_in_listings(self):
-        # The ETag asks once for the stamps of eight owners.
-        expected = {"ETag of the root": 0.15, "page of the root": 3, "received shares": 3}
-        expected |= {"root": 4, "all properties": 5}
-        self.assertEqual(await self.added_requests(owners=25), expected)
+    async def test_owners_take_no_requests_after_a_change_of_own_files(self):
+        self.assertEqual(set((await self.added_requests(owners=30)).values()), {0})
 
 
 class AdministrationTests(CostCase):

@@ -7,10 +7,11 @@ rights to read and to edit; the right to see only busy times is a grant of a sec
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from datetime import tzinfo
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 from attrs import evolve, field, frozen
@@ -94,6 +95,13 @@ class SettingsChange:
 
 
 _Decide = Callable[[CalendarView[BusyTimes]], SettingsChange]
+
+
+class _SharedCalendar(NamedTuple):
+    collection: Collection
+    right: Right
+    is_of_group: bool
+    is_of_own_group: bool
 
 
 class Calendars:
@@ -344,24 +352,32 @@ class Calendars:
 
     async def _shared_with(self, user: str) -> list[CalendarView[BusyTimes]]:
         groups, grants = await both(
-            self._common.groups.of(user), self._common.grants.received(FEATURE, user)
+            self._common.groups.joined(user), self._common.grants.received(FEATURE, user)
         )
-        joined = {x.name for x in await self._common.groups.find_all(groups) if x.has_calendar}
-        granted = {(grant.owner, grant.item.partition(":")[0]) for grant in grants}
-        owners = sorted((joined | {owner for owner, _ in granted}) - {user})
-        views = await gather(
-            self.seen_by(user, each)
-            for found in await gather(map(self.collections.all, owners))
-            for each in found
-            if each.owner in joined or (each.owner, each.id) in granted
-        )
-        return [view for view in views if view is not None]
+        granted = defaultdict(set)
+        for grant in grants:
+            granted[grant.owner].add(grant.item.partition(":")[0])
+        owners: dict[str, frozenset[str] | None] = {x: frozenset(granted[x]) for x in granted}
+        owners |= {each.name: None for each in groups if each.has_calendar}
+        asked = [(owner, owners[owner]) for owner in sorted(owners) if owner != user]
+        found = await self._common.reads.map(self._shared_by, asked, user)
+        return await self._with_personal(user, [each for some in found for each in some])
+
+    async def _shared_by(
+        self, user: str, source: tuple[str, frozenset[str] | None]
+    ) -> list[_SharedCalendar]:
+        """Return the calendars of an owner that a user sees, among those with some ids, or among all."""
+        owner, ids = source
+        collections = [x for x in await self.collections.all(owner) if ids is None or x.id in ids]
+        return list(filter(None, await gather(self._check(user, each) for each in collections)))
 
     async def seen_by(self, user: str, collection: Collection) -> CalendarView[BusyTimes] | None:
-        """Return another owner's calendar with a user's right, or None if the user has no access.
+        """Return another owner's calendar with a user's right, or None if the user has no access."""
+        shared = await self._check(user, collection)
+        return None if shared is None else (await self._with_personal(user, [shared]))[0]
 
-        This decides every access to a shared calendar, and what the lists of shares say about it.
-        """
+    async def _check(self, user: str, collection: Collection) -> _SharedCalendar | None:
+        """Decide every access to a shared calendar, and what the lists of shares say about it."""
         grants, owner = self._common.grants, collection.owner
         right, group = await both(
             grants.right(FEATURE, owner, collection.id, user), find_group(self._common.table, owner)
@@ -370,10 +386,22 @@ class Calendars:
             right = Right.MANAGE if group and user in group.managers else Right.EDIT
         elif not right and not await grants.right(FEATURE, owner, busy_item(collection), user):
             return None
-        personal = await self._personal_row(user).get(PERSONAL[owner, collection.id], {})
-        view = self._view(user, collection, right, personal, is_of_group=bool(group))
-        view.is_of_own_group = group is not None and user in group.members
-        return view
+        is_member = group is not None and user in group.members
+        return _SharedCalendar(collection, right, bool(group), is_member)
+
+    async def _with_personal(
+        self, user: str, calendars: Sequence[_SharedCalendar]
+    ) -> list[CalendarView[BusyTimes]]:
+        columns = [PERSONAL[each.collection.owner, each.collection.id] for each in calendars]
+        settings = await self._personal_row(user).get_many(columns)
+        views = []
+        for each, personal in zip(calendars, settings, strict=True):
+            view = self._view(
+                user, each.collection, each.right, personal, is_of_group=each.is_of_group
+            )
+            view.is_of_own_group = each.is_of_own_group
+            views.append(view)
+        return views
 
     async def _room(self, user: str, collection: Collection) -> CalendarView[BusyTimes]:
         personal = await self._personal_row(user).get(PERSONAL[ROOMS, collection.id], {})

@@ -77,8 +77,8 @@ from penncloud.services.collections.collections import (
 )
 from penncloud.services.collections.trash import HOME, Trashed
 from penncloud.services.common import Common
-from penncloud.services.identity.grants import may_purge
-from penncloud.services.identity.groups import find_group, group_members
+from penncloud.services.identity.grants import may_purge, member_right
+from penncloud.services.identity.groups import group_members
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.identity.rows import is_guest
 
@@ -99,7 +99,7 @@ _TOGETHER_S: Final = 30  # A subtask that is deleted so close to its task comes 
 
 class CalendarBin(CollectionBin):
     def __init__(self, common: Common, calendars: Calendars, revival: RestorePreparer) -> None:
-        super().__init__(calendars.collections)
+        super().__init__(calendars.collections, common.reads)
         self._common = common
         self._calendars = calendars
         self._revival = revival
@@ -109,13 +109,14 @@ class CalendarBin(CollectionBin):
         if is_guest(user):
             return []
         places = []
+        groups = {each.name: each for each in await self._common.groups.joined(user)}
         for view in await self._calendars.of(user):
+            group = groups.get(view.owner) if view.is_of_own_group else None
             if view.can_write:
-                can_remove = view.can_manage
-                if view.is_of_own_group and not can_remove:
-                    can_remove = may_purge(await find_group(self._common.table, view.owner), user)
+                can_remove = view.can_manage or may_purge(group, user)
                 place = Place(view.owner, view.collection.id, view.shown_title, view.can_manage)
-                since_s = await self._editor_since(user, view.collection)
+                is_editor = member_right(group, user) >= Right.EDIT
+                since_s = 0 if is_editor else await self._editor_since(user, view.collection)
                 places.append(evolve(place, can_remove=can_remove, since_s=since_s))
             if view.can_manage and view.collection.name == DEFAULT:
                 places.append(Place(view.owner, HOME, "" if view.is_own else view.owner))

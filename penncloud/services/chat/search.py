@@ -19,6 +19,7 @@ from penncloud.services.base.concurrency import both, gather_limited, retry_on_c
 from penncloud.services.base.rights import Read
 from penncloud.services.base.search_results import Found, Result, ResultKind
 from penncloud.services.base.text_index.dates import DATE_FILTERS, BadDate, filtered_period
+from penncloud.services.base.text_index.index import State, TextIndex
 from penncloud.services.base.text_index.query import BadQuery, SearchQuery, parse_position, snippet
 from penncloud.services.base.text_index.segments import Document, TermRange, only
 from penncloud.services.chat.access import Access, find_access
@@ -46,6 +47,7 @@ from penncloud.services.chat.model import (
     Channel,
     Message,
     NoSuchChannel,
+    channel_row,
 )
 from penncloud.services.chat.posting.messages import MAX_CHARACTERS
 from penncloud.services.chat.text.markup import plain_text
@@ -100,6 +102,17 @@ class _Wanted:
             and names.isdisjoint(self.other_authors)
             and self.query.is_in(searched_text(message))
         )
+
+
+@frozen
+class _ChannelIndex:
+    """A channel's index, and the `recent` messages that it lacks. `is_complete`: it lacks no others."""
+
+    channel_id: str
+    index: TextIndex
+    state: State
+    recent: Sequence[Message]
+    is_complete: bool
 
 
 @define
@@ -177,9 +190,8 @@ class ChatSearch:
         candidates, before = _Candidates(start_s * 1000), parse_position(after)
         if before is None and end_s < math.inf:
             before = int(end_s * 1000), ""
-        await gather_limited(
-            _AT_ONCE, (self._add(candidates, each, wanted, before) for each in channels.values())
-        )
+        indexes = await self._common.reads.map(self._read_index, channels)
+        await gather_limited(_AT_ONCE, (self._add(candidates, x, wanted, before) for x in indexes))
         found, end = await self._examine(channels, candidates, wanted, limit)
         if end and len(found) < limit:
             note = _INTERRUPTED
@@ -247,7 +259,7 @@ class ChatSearch:
             channels, note = await self._chosen(user, filters["in"]), ""
         else:
             named, entries = await both(self._named(), self._lists.entries(user))
-            channels = await self._readable(user, {*named.values(), *entries})
+            channels = await self._lists.readable(user, {*named.values(), *entries})
             note = _TOO_MANY if len(named) > MAX_CHANNELS else ""
         left_out = {x.channel.id for x in await self._chosen(user, filters.get("-in", ()))}
         return {x.channel.id: x for x in channels if x.channel.id not in left_out}, note
@@ -256,7 +268,7 @@ class ChatSearch:
         """Return the channels for `#name`, and the conversations with `@name`."""
         channels: list[Access[Read]] = []
         if names := await self._names(user, [each for each in places if each.startswith("@")]):
-            own = await self._readable(user, await self._lists.entries(user))
+            own = await self._lists.readable(user, await self._lists.entries(user))
             channels += [each for each in own if not names.isdisjoint(each.channel.people)]
         for place in (each for each in places if not each.startswith("@")):
             try:
@@ -269,33 +281,34 @@ class ChatSearch:
                     ) from error
         return channels
 
-    async def _readable(self, user: str, ids: Collection[str]) -> list[Access[Read]]:
-        found = await gather_limited(_AT_ONCE, (find_access(self._table, user, x) for x in ids))
-        return [each for each in found if each is not None]
+    async def _read_index(self, channel_id: str) -> _ChannelIndex:
+        index = channel_index(self._table, self._common.environment, channel_id)
+        state = await index.read_state()
+        progress = Progress.of(state)
+        history = History(channel_row(self._table, channel_id))
+        recent, has_all = await self._not_indexed(history, progress.cursor)
+        return _ChannelIndex(channel_id, index, state, recent, has_all and not progress.unread)
 
     async def _add(
         self,
         candidates: _Candidates,
-        access: Access[Read],
+        known: _ChannelIndex,
         wanted: _Wanted,
         before: Document | None,
     ) -> None:
-        environment, channel_id = self._common.environment, access.channel.id
-        index = channel_index(self._table, environment, channel_id)
-        state = await index.read_state()
-        progress = Progress.of(state)
-        recent, is_complete = await self._not_indexed(access.history, progress.cursor)
-        if not is_complete or progress.unread:
+        if not known.is_complete:
             candidates.is_complete = False
-        if recent or not is_complete or progress.unread:
-            await self._common.jobs.report_change(INDEXING, channel_id)
-        matching = [
-            document_of(channel_id, each)
-            async for each in paced(environment, recent)
-            if wanted.matches(each)
-        ]
-        await candidates.add(_newest_first(matching, before))
-        await candidates.add(index.find(state, wanted.ranges, before))
+        if known.recent or not known.is_complete:
+            await self._common.jobs.report_change(INDEXING, known.channel_id)
+        if known.recent:
+            matching = [
+                document_of(known.channel_id, each)
+                async for each in paced(self._common.environment, known.recent)
+                if wanted.matches(each)
+            ]
+            await candidates.add(_newest_first(matching, before))
+        if known.state.segments:
+            await candidates.add(known.index.find(known.state, wanted.ranges, before))
 
     async def _not_indexed(self, history: History, cursor: str) -> tuple[list[Message], bool]:
         """Return the messages that are new or changed after a cursor, and whether these are all."""

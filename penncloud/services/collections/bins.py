@@ -19,7 +19,8 @@ from attrs import evolve, frozen
 
 from penncloud.platform.i18n import tr
 from penncloud.platform.scheduling.long_work import chunks
-from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.records import CachedReads
 from penncloud.services.base.trash import (
     AlreadyBack,
     CannotRemove,
@@ -37,7 +38,7 @@ from penncloud.services.collections.collections import (
     new_uid,
 )
 from penncloud.services.collections.store import Collections
-from penncloud.services.collections.trash import HOME, READS_AT_ONCE, Position, Trashed, split_key
+from penncloud.services.collections.trash import HOME, Position, Trashed, split_key
 
 _MOVE_S: Final = 600  # the longest time from the PUT of a move to its DELETE
 _RECENT_S: Final = 1800  # The job looks for moves among the deletions of this time.
@@ -90,8 +91,9 @@ class CollectionBin(ABC):
     A subclass knows the rights, and how to store an object again.
     """
 
-    def __init__(self, collections: Collections) -> None:
+    def __init__(self, collections: Collections, reads: CachedReads) -> None:
         self.collections = collections
+        self._reads = reads
 
     @abstractmethod
     async def places(self, user: str) -> list[Place]:
@@ -207,10 +209,17 @@ class CollectionBin(ABC):
     async def _all_places(self, user: str) -> Places:
         """Return the user's trash sections, for existing and deleted collections, keyed by owner and id."""
         places = await self.places(user)
-        for owner in [each.owner for each in places if each.id == HOME]:
-            async for page in self.collections.trash(owner).pages(HOME):
-                places += [Place(owner, x.collection_id, x.label.title, deleted=x) for x in page]
+        owners = [each.owner for each in places if each.id == HOME]
+        for deleted in await self._reads.map(self._deleted_places, owners):
+            places += deleted
         return {(each.owner, each.id): each for each in places}
+
+    async def _deleted_places(self, owner: str) -> list[Place]:
+        return [
+            Place(owner, each.collection_id, each.label.title, deleted=each)
+            async for page in self.collections.trash(owner).pages(HOME)
+            for each in page
+        ]
 
     async def _open(self, user: str, key: str) -> tuple[Place, Trashed, TrashItem]:
         owner, place_id, stamp = split_key(key)
@@ -228,13 +237,21 @@ class CollectionBin(ABC):
     async def _latest(
         self, places: Sequence[Place], limit: int, before: Position | None
     ) -> list[Trashed]:
-        async def read(place: Place) -> list[Trashed]:
-            latest = await self.collections.trash(place.owner).latest(place.id, limit, before)
-            return [each for each in latest if each.existed_at >= place.since_s]
-
-        reads = map(read, places)
-        found = [each for page in await gather_limited(READS_AT_ONCE, reads) for each in page]
+        keys = [(each.owner, each.id) for each in places]
+        pages = await self._reads.map(self._latest_in, keys, limit, before)
+        found = [
+            each
+            for place, page in zip(places, pages, strict=True)
+            for each in page
+            if each.existed_at >= place.since_s
+        ]
         return sorted(found, key=lambda each: each.position, reverse=True)[:limit]
+
+    async def _latest_in(
+        self, limit: int, before: Position | None, place: tuple[str, str]
+    ) -> list[Trashed]:
+        owner, place_id = place
+        return await self.collections.trash(owner).latest(place_id, limit, before)
 
     async def _moved(self, items: Sequence[Trashed]) -> list[Trashed]:
         """Return the trash items that were only moved, since an existing object has the same content."""

@@ -18,7 +18,7 @@ from attrs import define
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import tr, translate
 from penncloud.platform.scheduling.long_work import paced
-from penncloud.services.base.concurrency import both, gather, retry_on_conflict
+from penncloud.services.base.concurrency import both, retry_on_conflict
 from penncloud.services.base.edits import Base
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.records import TEXT, RowKind
@@ -319,6 +319,7 @@ class AddressBooks:
         )
         self._table = common.table
         self._groups = common.groups
+        self.reads = common.reads
         self._renderer = Renderer(common.environment.reactor)
         self._people = PeopleCards(
             DIRECTORY_ROW.open(common.table),
@@ -341,9 +342,9 @@ class AddressBooks:
 
     async def with_cards(self, user: str) -> list[AddressBook[Read]]:
         """Return the user's own address books, followed by those of the user's groups."""
-        own, names = await both(self.own(user), self._groups.candidates(user))
-        groups = [each for each in await self._groups.find_all(names) if _right_in(each, user)]
-        found = await gather(self.collections.all(each.name) for each in groups)
+        own, joined = await both(self.own(user), self._groups.joined(user))
+        groups = [each for each in joined if _right_in(each, user)]
+        found = await self.reads.map(self.collections.all, [each.name for each in groups])
         shared = [
             self._of_group(group, each, user)
             for group, collections in zip(groups, found, strict=True)

@@ -39,7 +39,7 @@ _KINDS: Final = {
 
 class ContactBin(CollectionBin):
     def __init__(self, books: AddressBooks) -> None:
-        super().__init__(books.collections)
+        super().__init__(books.collections, books.reads)
         self._books = books
 
     async def places(self, user: str) -> list[Place]:

@@ -15,7 +15,7 @@ from attrs import evolve, field, frozen
 from msgspec import UNSET, UnsetType
 
 from penncloud.platform.i18n import Listed, Number, account_name, tr
-from penncloud.services.base.concurrency import both, gather
+from penncloud.services.base.concurrency import both
 from penncloud.services.base.idempotency import day_of
 from penncloud.services.base.mail_causes import undelivered
 from penncloud.services.base.rights import SYSTEM, Edit, Manage, NotAllowed
@@ -23,6 +23,7 @@ from penncloud.services.base.throttle import Limit, TooManyAttempts
 from penncloud.services.common import Common
 from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.home.teams import Team
+from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.notifications import notify_of_share
 from penncloud.services.files.public_links import FileLinks
 from penncloud.services.files.service import Files
@@ -190,13 +191,15 @@ class Sharing:
     async def shares(
         self, origins: Sequence[Origin], entry_id: str = ""
     ) -> list[ManagedShare[Share]]:
+        trees, owners = self._files.trees.direct, [each.owner for each in origins]
         found = zip(
-            origins, await gather(each.shares.grants(entry_id) for each in origins), strict=True
+            origins, await trees.reads.map(_shares_of, owners, trees, entry_id), strict=True
         )
         return [ManagedShare(origin, each) for origin, shares in found for each in shares]
 
     async def links(self, origins: Sequence[Origin]) -> list[ManagedShare[Link]]:
-        found = zip(origins, await gather(each.shares.links() for each in origins), strict=True)
+        trees, owners = self._files.trees.direct, [each.owner for each in origins]
+        found = zip(origins, await trees.reads.map(_links_of, owners, trees), strict=True)
         return [ManagedShare(origin, each) for origin, links in found for each in links]
 
     async def given(self, origins: Sequence[Origin]) -> list[ManagedShare[Share | Link]]:
@@ -593,3 +596,11 @@ def _details(author: str, terms: Terms) -> list[str]:
     if terms.note:
         paragraphs += [tr("Note from {user}:", user=author), terms.note]
     return paragraphs
+
+
+async def _shares_of(trees: Trees, entry_id: str, owner: str) -> list[Share]:
+    return await trees.shares(owner).grants(entry_id)
+
+
+async def _links_of(trees: Trees, owner: str) -> list[Link]:
+    return await trees.shares(owner).links()

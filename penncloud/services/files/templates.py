@@ -8,9 +8,11 @@ from typing import Final
 
 from attrs import frozen
 
-from penncloud.services.base.concurrency import gather
+from penncloud.services.base.rights import Read
 from penncloud.services.files.home.home import Home
-from penncloud.services.files.tree.entries import ROOT, Entry
+from penncloud.services.files.home.trees import Trees
+from penncloud.services.files.tree.entries import ROOT, Entry, team_folder_id
+from penncloud.services.files.tree.tree import Listing, Tree
 from penncloud.services.formats.media_types import extension_of
 from penncloud.services.previews.renderer import Renderer
 
@@ -37,18 +39,29 @@ class TemplateFolder:
 
 async def template_folders(home: Home) -> list[TemplateFolder]:
     """Return the user's own templates, and then those of their groups. Leave out folders without any."""
-    roots = {"": ROOT}
-    for each in await home.teams.all():
-        roots[each.name] = each.place.seen_id(each.place.folder_id)
-    found = await gather(_templates_in(home, team, root) for team, root in roots.items())
+    teams = await home.teams.all()
+    trees, owners = home.places.trees.direct, [each.group.name for each in teams]
+    listings = await trees.reads.map(_team_templates, owners, trees)
+    found = [_templates("", await _list_templates(home, ROOT))]
+    for team, listing in zip(teams, listings, strict=True):
+        if listing.entries:
+            entries = tuple(map(team.place.seen, listing.entries))
+            found.append(_templates(team.name, Listing(entries, listing.cursor)))
     return [each for each in found if each.files]
 
 
-async def _templates_in(home: Home, team: str, root: str) -> TemplateFolder:
-    folder = await home.find(root, FOLDER_NAME)
+async def _team_templates(trees: Trees, group: str) -> Listing:
+    return await _list_templates(trees.tree(group), team_folder_id(group))
+
+
+async def _list_templates(files: Home | Tree[Read], root: str) -> Listing:
+    folder = await files.find(root, FOLDER_NAME)
     if folder is None or not folder.is_folder:
-        return TemplateFolder(team, (), has_more=False)
-    listing = await home.list(folder.id, limit=MAX_TEMPLATES)
+        return Listing((), None)
+    return await files.list(folder.id, limit=MAX_TEMPLATES)
+
+
+def _templates(team: str, listing: Listing) -> TemplateFolder:
     files = [x for x in listing.entries if not x.is_folder and not _LITTER.match(x.name)]
     return TemplateFolder(team, [x for x in files if x.can_download], bool(listing.cursor))
 

@@ -7,7 +7,6 @@ place of each hit is checked before anything else of it is used, and what remain
 from __future__ import annotations
 
 import re
-from collections import defaultdict
 from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Final
 from urllib.parse import quote
@@ -17,7 +16,7 @@ from twisted.internet.defer import Deferred
 
 from penncloud.platform.i18n import tr, translate
 from penncloud.platform.scheduling.awaiting import next_or_none
-from penncloud.services.base.concurrency import both, gather, retry_on_conflict
+from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.rights import Read
 from penncloud.services.base.search_results import Found, Result, ResultKind
 from penncloud.services.base.text_index.index import State
@@ -27,6 +26,7 @@ from penncloud.services.files.filtered_search import UnknownFilter, find_filtere
 from penncloud.services.files.home.addresses import page_query
 from penncloud.services.files.home.places import Place
 from penncloud.services.files.home.searches import search_names
+from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.search.filters import FileFilter
 from penncloud.services.files.search.word_index import document_id, is_complete
 from penncloud.services.files.service import Files
@@ -145,14 +145,15 @@ async def _search_words(
     *,
     named: Sequence[Hit],
 ) -> Hits:
-    mounted, own_state = await both(files.home(user).places.mounted(), _read_state(files, user))
-    mounts: dict[str, dict[str, tuple[Place[Read], Entry]]] = defaultdict(dict)
-    for place, entry in mounted:
-        mounts[place.tree.user][place.shared] = place, entry
-    states = await gather(_read_state(files, owner) for owner in mounts)
+    places = files.home(user).places
+    sharers = await places.sharers()
+    own_state, *states = await _read_states(files, [user, *(each.owner for each in sharers)])
+    indexed = {each: state for each, state in zip(sharers, states, strict=True) if state.segments}
+    mounted = await places.mounted_from(list(indexed))
     streams = [_visible(files, user, own_state, query, None)] + [
-        _visible(files, owner, state, query, mounts[owner])
-        for owner, state in zip(mounts, states, strict=True)
+        _visible(files, sharer.owner, state, query, mounts)
+        for (sharer, state), mounts in zip(indexed.items(), mounted, strict=True)
+        if mounts
     ]
     candidates = (
         each
@@ -174,13 +175,21 @@ async def _search_words(
     return Hits(hits[:limit], True) if len(hits) > limit else Hits(hits, note=TOO_MANY_TEXTS)
 
 
-async def _read_state(files: Files, owner: str) -> State:
-    words = files.words(owner)
-    state = await words.index.read_state()
-    # The search has been switched on, and the sweep has not come to this owner yet.
-    if not state.version and await files.tree(owner).exists():
-        await words.request_run()
-    return state
+async def _read_states(files: Files, owners: Sequence[str]) -> list[State]:
+    found = await files.trees.reads.map(_read_state, owners, files.trees.direct)
+    await gather(
+        files.words(owner).request_run()
+        for owner, state in zip(owners, found, strict=True)
+        if state is None
+    )
+    return [each or State() for each in found]
+
+
+async def _read_state(trees: Trees, owner: str) -> State | None:
+    """Return None if the search has been switched on, and the sweep has not come to this owner yet."""
+    files = Files(trees)
+    state = await files.words(owner).index.read_state()
+    return None if not state.version and await files.tree(owner).exists() else state
 
 
 async def _visible(

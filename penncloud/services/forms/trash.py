@@ -122,7 +122,7 @@ class FormTrash(TrashBin):
                     break
             return items
 
-        groups = await self._common.groups.find_all(await self._common.groups.of(user))
+        groups = await self._common.groups.joined(user)
         owners = [user, *(x.name for x in groups if member_right(x, user) >= Right.EDIT)]
         purgeable = {user, *(each.name for each in groups if may_purge(each, user))}
         found = await gather_limited(_OWNERS_AT_ONCE, map(latest_of, owners))

@@ -11,7 +11,6 @@ from attrs import evolve
 from msgspec import UNSET, Meta, UnsetType
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.base.concurrency import gather
 from penncloud.services.base.records import AccountKey
 from penncloud.services.base.rights import SYSTEM, Actor, NotAllowed, Read
 from penncloud.services.chat.access import Access
@@ -166,7 +165,12 @@ async def list_memberships(call: Call, paging: Paging) -> Page[ChannelMembership
     """List your channels and direct conversations with their unread counts, in the order of their ids."""
     listed = await call.cloud.chat.lists.after(call.user, paging.after, paging.limit + 1)
     page = paging.page(listed, lambda each: each.channel.id)
-    return Page(await gather(_membership(call, each) for each in page.items), page.after)
+    channels = await call.cloud.chat.overview.describe_all([each.access for each in page.items])
+    memberships = [
+        ChannelMembership(channel, each.unread, each.level)
+        for channel, each in zip(channels, page.items, strict=True)
+    ]
+    return Page(memberships, page.after)
 
 
 @api.route("PATCH", "/chat/memberships/{name}", NO_SUCH_CHANNEL, NOT_ALLOWED)
@@ -230,7 +234,7 @@ async def remove_member_from_any_channel(call: Call, name: Name, user: Name) -> 
 async def _browse(call: Call, user: Actor, paging: Paging) -> Page[ChatChannel]:
     chat = call.cloud.chat
     found, last = await chat.channels.browse(user, paging.after, paging.limit)
-    return Page(await gather(map(chat.overview.describe, found)), last)
+    return Page(await chat.overview.describe_all(found), last)
 
 
 async def _members(call: Call, access: Access[Read], paging: Paging) -> Page[ChannelMember]:

@@ -8,7 +8,6 @@ from typing import Any, Final, cast, get_args
 from urllib.parse import urlencode
 
 from penncloud.platform.i18n import message_of, tr
-from penncloud.services.base.concurrency import gather
 from penncloud.services.base.edits import NO_BASE, Base, values_of
 from penncloud.services.base.records import RowCache
 from penncloud.services.base.rights import Read
@@ -142,7 +141,7 @@ class _ChannelPages(ChatPages):
         else:
             found, last = await chat.channels.browse(user, request.query.text("after", ""))
         found.sort(key=lambda each: each.channel.is_archived)
-        counts = await gather(chat.overview.member_count(each.channel) for each in found)
+        counts = await chat.overview.member_counts([each.channel for each in found])
         rows = list(zip(found, counts, strict=True))
         return await self._page(request, "browse", rows=rows, last=last, text=text)
 

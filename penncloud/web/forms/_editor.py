@@ -67,7 +67,7 @@ class EditorPages:
             listed, last = await self._forms.owned(user, owner, query.text("after", ""), _PAGE)
         else:
             listed, last = await self._forms.answered(user, query.text("after", ""), _PAGE)
-        groups = await context.cloud.groups.find_all(await context.cloud.groups.of(user))
+        groups = await context.cloud.groups.joined(user)
         return context.page(
             request,
             "forms/list.html",

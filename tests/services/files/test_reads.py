@@ -3,7 +3,7 @@
 from twisted.internet.defer import Deferred
 
 from penncloud.services.base.records import RowCache
-from penncloud.services.files.home.places import OWNERS_PER_READ
+from penncloud.services.files.home.places import FEW_MOUNTS
 from penncloud.services.files.tree.cells import entry_column
 from penncloud.services.files.tree.entries import ROOT, Item, NoSuchEntry
 from penncloud.services.files.tree.paths import UPLOAD
@@ -87,12 +87,12 @@ class RootEtagTests(FilesCase):
 
 
 class ManyOwnersEtagTests(RootEtagTests):
-    """The same with more owners than are read together, and without notifications of the store."""
+    """The same with so many mounts that they are cached, and without notifications of the store."""
 
     def setUp(self):
         super().setUp()
         self.world.table.is_silent = True
-        for number in range(OWNERS_PER_READ):
+        for number in range(FEW_MOUNTS):
             self.run_now(self.cloud.accounts.create(name := f"aa{number}", "a good password"))
             folder = self.run_now(self.world.files.home(name).create_folder(ROOT, name))
             self.run_now(self.world.files.shares(name).share(folder, "bob", can_edit=False))

@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services.files.home.places import OWNERS_PER_READ
+from penncloud.services.files.home.places import FEW_MOUNTS
 from penncloud.services.files.home.searches import search_names
 from penncloud.services.files.tree.entries import ROOT, Denied, Entry, NoSuchEntry
 from penncloud.web.core.forms import Form
@@ -52,7 +52,7 @@ class ExpiryTests(TermsCase):
             await home.places.confirm_share(entry_id)
 
     async def test_remembered_etag_of_the_root_changes_at_the_expiry(self):
-        for number in range(OWNERS_PER_READ):
+        for number in range(FEW_MOUNTS):
             await self.cloud.accounts.create(name := f"owner{number}", PASSWORD)
             folder = await self.cloud.files.home(name).create_folder(ROOT, name)
             await self.cloud.files.shares(name).share(folder, "bob", can_edit=False)

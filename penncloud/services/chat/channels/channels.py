@@ -16,14 +16,13 @@ from attrs import evolve
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import account_name, tr
-from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.edits import NO_BASE, Base, EditConflict, values_of
 from penncloud.services.base.notifications import Notification
 from penncloud.services.base.records import Column, Row
 from penncloud.services.base.rights import SYSTEM, Actor, Edit, Manage, Read
 from penncloud.services.chat.access import (
     Access,
-    find_access,
     group_members,
     open_channel,
     unchecked_access,
@@ -133,9 +132,9 @@ class Channels:
         names = list(await self._directory.take(BY_NAME, offset + limit + 1))
         named = [(GENERAL_NAME, GENERAL_ID)] if offset == 0 else []
         named += [(each.key, each.value) for each in names[offset : offset + limit]]
-        found = await gather(find_access(self._table, user, each) for _, each in named)
-        pairs = zip(named, found, strict=True)
-        visible = [x for (name, _), x in pairs if x is not None and x.channel.name == name]
+        readable = await self._lists.readable(user, [each for _, each in named])
+        found = {(each.channel.name, each.channel.id): each for each in readable}
+        visible = [found[each] for each in named if each in found]
         return visible, str(offset + limit) if len(names) > offset + limit else ""
 
     async def create(

@@ -11,8 +11,7 @@ member. Later messages that were deleted, or that the user wrote, are subtracted
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Sequence
-from functools import partial
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from typing import Final, Literal
 
 from attrs import frozen
@@ -24,7 +23,7 @@ from penncloud.platform.stored import Stored
 from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
 from penncloud.services.base.notifications import Notifications
 from penncloud.services.base.records import MARK, WHOLE_ROW, Row, RowCache, RowKind, Span, json_of
-from penncloud.services.base.rights import SYSTEM, Read
+from penncloud.services.base.rights import SYSTEM, Actor, Read
 from penncloud.services.chat.access import Access, find_access, unchecked_access
 from penncloud.services.chat.channels.membership import end_webhooks, set_following
 from penncloud.services.chat.channels.threads import Threads
@@ -45,7 +44,6 @@ from penncloud.services.formats.folding import fold
 from penncloud.services.identity.logins.credential_issuer import announcement_prefix
 from penncloud.services.identity.rows import is_guest
 from penncloud.store.table import Table
-from penncloud.store.wire.limits import MAX_STAMP_ROWS
 
 MAX_CHANNELS_PER_USER: Final = 500
 # A position that is set further back counts at most this many messages as unread.
@@ -133,7 +131,7 @@ class Lists:
         self._table = table
         self._notifications = notifications
         self.threads = Threads(table, now)
-        self._accesses: RowCache[tuple[str, str], Access[Read] | None] = RowCache(
+        self._accesses: RowCache[tuple[Actor, str], Access[Read] | None] = RowCache(
             "channel_rights", table, _CACHED_BYTES, now
         )
 
@@ -162,12 +160,15 @@ class Lists:
     async def _listed(
         self, user: str, entries: dict[str, Entry], ids: Sequence[str]
     ) -> list[Listed]:
-        """Return the given channels of which the user is a member. Only changed channels are read again."""
-        found: list[Access[Read] | None] = []
-        for some in chunks(ids, MAX_STAMP_ROWS - 1):  # One more row has the groups.
-            reads = {(user, x): partial(find_access, self._table, user, x) for x in some}
-            found += await self._accesses.get_many(reads)
-        return [Listed(x, entries[x.channel.id]) for x in found if x is not None and x.is_member]
+        """Return the given channels of which the user is a member."""
+        found = await self.readable(user, ids)
+        return [Listed(each, entries[each.channel.id]) for each in found if each.is_member]
+
+    async def readable(self, user: Actor, ids: Iterable[str]) -> list[Access[Read]]:
+        """Return the given channels that a user may read. Only changed channels are read again."""
+        keys = [(user, each) for each in ids]
+        found = await self._accesses.get_each(keys, lambda key: find_access(self._table, *key))
+        return [each for each in found if each is not None]
 
     async def entries_for(self, user: str, ids: Sequence[str]) -> list[Entry]:
         """Return a user's entries for some channels, without checking access."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime
 from typing import Final
@@ -60,32 +61,34 @@ class Overview:
     def __init__(self, common: Common) -> None:
         self._table = common.table
         self._accounts = common.accounts
+        self._groups = common.groups
+        self._reads = common.reads
 
     async def describe(self, access: Access[Read]) -> ChatChannel:
         """Return a channel as the API and `--json` show it."""
-        channel = access.channel
-        return ChatChannel(
-            id=channel.id,
-            name=channel.name,
-            topic=channel.topic,
-            private=channel.is_private,
-            archived=channel.is_archived,
-            group=channel.group,
-            people=channel.people,
-            managers=channel.managers,
-            member_count=await self.member_count(channel),
-            message_count=access.count,
-            created=utc_time(channel.created) if channel.created else None,
-            url=channel.url(),
-        )
+        return _described(access, await self.member_count(access.channel))
+
+    async def describe_all(self, accesses: Sequence[Access[Read]]) -> list[ChatChannel]:
+        counts = await self.member_counts([each.channel for each in accesses])
+        return [_described(*each) for each in zip(accesses, counts, strict=True)]
+
+    async def member_counts(self, channels: Sequence[Channel]) -> list[int | None]:
+        """Return the `member_count` of each channel, with a few reads."""
+        own = [each.id for each in channels if each.has_own_members]
+        counts = dict(zip(own, await self._reads.map(self._own_count, own), strict=True))
+        groups = await self._groups.find_all([each.group for each in channels if each.group])
+        sizes = {each.name: len(each.members) for each in groups if each.has_channel}
+        return [
+            None if x.is_general else counts.get(x.id, len(x.people) or sizes.get(x.group, 0))
+            for x in channels
+        ]
+
+    async def _own_count(self, channel_id: str) -> int:
+        return await channel_row(self._table, channel_id).get(MEMBER_COUNT, 0)
 
     async def member_count(self, channel: Channel) -> int | None:
         """Return the number of members, or None for `general`."""
-        if channel.is_general:
-            return None
-        if channel.has_own_members:
-            return await channel_row(self._table, channel.id).get(MEMBER_COUNT, 0)
-        return len(channel.people or await group_members(self._table, channel.group))
+        return (await self.member_counts([channel]))[0]
 
     async def members_after(self, channel: Channel, last: str, limit: int) -> list[str]:
         """Return a page of a channel's members whose names sort after `last`, which can be any string."""
@@ -117,3 +120,21 @@ class Overview:
         found = await gather(find_access(self._table, user, ids[name]) for name in names)
         pairs = zip(names, found, strict=True)
         return [access for name, access in pairs if access and access.channel.name == name]
+
+
+def _described(access: Access[Read], member_count: int | None) -> ChatChannel:
+    channel = access.channel
+    return ChatChannel(
+        id=channel.id,
+        name=channel.name,
+        topic=channel.topic,
+        private=channel.is_private,
+        archived=channel.is_archived,
+        group=channel.group,
+        people=channel.people,
+        managers=channel.managers,
+        member_count=member_count,
+        message_count=access.count,
+        created=utc_time(channel.created) if channel.created else None,
+        url=channel.url(),
+    )

@@ -51,7 +51,7 @@ async def recent_uploads(
     locator = Locator(tree)
 
     def is_included(folder: Folder, entry_id: str) -> bool:
-        return not shared or entry_id in shared or any(map(folder.is_within, shared))
+        return not shared or entry_id in shared or any(each in shared for each in folder.ids)
 
     async def find(records: Iterable[Record[int, UploadedFile]]) -> list[RecentUpload]:
         uploads: dict[str, UploadedFile] = {}
@@ -84,6 +84,12 @@ async def recent_uploads(
     if page.more and len(found) < limit:
         return await find(await latest_saves(tree))
     return found
+
+
+async def last_upload_time(tree: Tree[Read]) -> float | None:
+    """Return the Unix time of the last upload in a tree, or None if there has been none."""
+    last = await tree.row.last(RECENT)
+    return None if last is None else last.value.stored
 
 
 async def latest_saves(tree: Tree[Read]) -> _Records:

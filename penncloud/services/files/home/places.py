@@ -8,18 +8,16 @@ and SHARED that of the shared folder through which the user sees it. The right t
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from functools import partial
 from itertools import groupby
-from typing import Final, Generic, cast
+from typing import Final, Generic, NamedTuple, cast
 
 import msgspec
 from attrs import evolve, field, frozen
 
 from penncloud.platform.i18n import tr
-from penncloud.platform.scheduling.long_work import chunks
-from penncloud.services.base.concurrency import both, gather
+from penncloud.services.base.concurrency import both
 from penncloud.services.base.locks import Locks
 from penncloud.services.base.rights import Checked, Edit, Level, Manage, Read, Right
 from penncloud.services.files.home.trees import Trees
@@ -52,8 +50,8 @@ from penncloud.services.formats.media_types import media_type
 from penncloud.services.identity.grants import Access, Terms
 from penncloud.services.identity.rows import is_guest
 
-# The ETags of this many owners are kept together, and read again when one of them changes something.
-OWNERS_PER_READ: Final = 8
+# So many mounts are read in the time that it takes to validate cached ones.
+FEW_MOUNTS: Final = 8
 
 
 @frozen
@@ -202,6 +200,57 @@ class Place(Generic[Checked]):
 Shared = dict[str, tuple[Place[Read], Entry]]
 
 
+class Sharer(NamedTuple):
+    """An owner whose entries are mounted in a user's root. The user may have lost access to them."""
+
+    owner: str
+    ids: tuple[str, ...]
+    names: tuple[str, ...] = ()  # in the user's root, if they were asked for
+
+
+async def _by_owner(own: Tree[Read], mounts: Mapping[str, str], with_names: bool) -> list[Sharer]:
+    """Group mounts by their owners. `with_names` leaves out those in the user's trash."""
+    locations = await Locator(own).locations(mounts) if with_names else {}
+    ids = defaultdict(list)
+    for entry_id in locations if with_names else mounts:
+        ids[mounts[entry_id]].append(entry_id)
+    return [
+        Sharer(owner, tuple(some), tuple(locations[x].name for x in some if with_names))
+        for owner, some in ids.items()
+    ]
+
+
+async def _read_sharers(trees: Trees, with_names: bool, user: str) -> list[Sharer]:
+    own = trees.tree(user)
+    return await _by_owner(own, await own.mounts(), with_names)
+
+
+async def _read_shared(trees: Trees, user: str, sharer: Sharer) -> Shared:
+    """Return those of an owner's entries that a user can see. This mostly takes three requests."""
+    tree = trees.tree(sharer.owner, user)
+    accesses, entries = await both(
+        trees.grants.accesses(FILES, {sharer.owner: sharer.ids}, user),
+        trees.memory.shared_entries.read(tree, sharer.ids),
+    )
+    return {
+        shared: (Place.of_share(tree, shared, access), entries[shared])
+        for (_, shared), access in accesses.items()
+        if access.right and shared in entries
+    }
+
+
+async def _read_mounted(trees: Trees, user: str, sharer: Sharer) -> Shared:
+    names = dict(zip(sharer.ids, sharer.names, strict=True))
+    return {
+        shared: (place, place.seen_in_root(entry, names[shared]))
+        for shared, (place, entry) in (await _read_shared(trees, user, sharer)).items()
+    }
+
+
+async def _read_etags(trees: Trees, user: str, sharer: Sharer) -> dict[str, str]:
+    return _etags(await _read_shared(trees, user, sharer))
+
+
 def _etags(shared: Shared) -> dict[str, str]:
     etags = {}
     for entry_id, (place, entry) in shared.items():
@@ -276,24 +325,15 @@ class Places:
     async def read_shared(self, mounts: Mapping[str, str]) -> Shared:
         """Return the entries that the user can see by their ids, as they are in the trees of their owners.
 
-        `mounts` is a part of `Tree.mounts`. This takes three requests for each owner.
+        `mounts` is a part of `Tree.mounts`.
         """
-        by_owner = defaultdict(list)
-        for entry_id, owner in mounts.items():
-            by_owner[owner].append(entry_id)
-        trees = [self.trees.tree(owner, self.own.user) for owner in by_owner]
-        accesses, entries = await both(
-            self.trees.grants.accesses(FILES, by_owner, self.own.user),
-            gather(
-                self.trees.memory.shared_entries.read(tree, by_owner[tree.user]) for tree in trees
-            ),
-        )
-        return {
-            shared: (Place.of_share(tree, shared, access), entry)
-            for tree, found in zip(trees, entries, strict=True)
-            for shared, entry in found.items()
-            if (access := accesses[tree.user, shared]).right
-        }
+        sharers = await _by_owner(self.own, mounts, with_names=False)
+        found = {}
+        for sharer, shared in zip(sharers, await self._of_each(_read_shared, sharers), strict=True):
+            # A change must go through the request's view of the table, which then forgets its cells.
+            tree = self.trees.tree(sharer.owner, self.own.user)
+            found |= {key: (evolve(x, tree=tree), entry) for key, (x, entry) in shared.items()}
+        return found
 
     async def shared_etags(self, shared: Shared | None = None) -> list[str]:
         """Return the ETags of everything that is shared with the user, in the order of the ids.
@@ -301,39 +341,44 @@ class Places:
         `shared` is all of that, if the caller has just read it.
         """
         if shared is not None:
-            return [etag for _, etag in sorted(_etags(shared).items())]
-        by_owner = defaultdict(list)
-        for entry_id, owner in (await self.own.mounts()).items():
-            by_owner[owner].append((entry_id, owner))
-        direct, cache = Places(self.own, self.trees.direct), self.trees.memory.shared_etags
-        parts = [
-            tuple(mount for owner in owners for mount in by_owner[owner])
-            for owners in chunks(sorted(by_owner), OWNERS_PER_READ)
-        ]
-        found = await gather(
-            cache.get((self.own.user, each), partial(direct._read_etags, dict(each)))
-            for each in parts
-        )
-        return [etag for _, etag in sorted(pair for each in found for pair in each.items())]
+            etags = _etags(shared)
+        else:
+            etags = {}
+            for some in await self._of_each(_read_etags, await self.sharers(with_names=False)):
+                etags |= some
+        return [etags[each] for each in sorted(etags)]
 
-    async def _read_etags(self, mounts: Mapping[str, str]) -> dict[str, str]:
-        return _etags(await self.read_shared(mounts))
+    async def sharers(self, *, with_names: bool = True) -> Sequence[Sharer]:
+        """Return the owners of the user's mounts. This checks no rights."""
+        page = await self.own.row.page(MOUNTS, FEW_MOUNTS + 1)
+        if not page.more:
+            mounts = dict(zip(page.keys(), page.values(), strict=True))
+            return await _by_owner(self.own, mounts, with_names)
+        direct = self.trees.direct
+        return (await direct.reads.map(_read_sharers, [self.own.user], direct, with_names))[0]
+
+    async def _of_each[Item: Hashable, Result](
+        self, read: Callable[[Trees, str, Item], Awaitable[Result]], items: Iterable[Item]
+    ) -> list[Result]:
+        """Return `await read(trees, user, item)` for each item, see `CachedReads.map`."""
+        return await self.trees.reads.map(read, items, self.trees.direct, self.own.user)
+
+    async def mounted_from(self, sharers: Sequence[Sharer]) -> list[Shared]:
+        """Return, for each owner, the entries that the user can see, as they appear in the root.
+
+        Use their places only for reading.
+        """
+        return await self._of_each(_read_mounted, sharers)
 
     async def mounted(
         self, mounts: Mapping[str, str] | None = None
     ) -> list[tuple[Place[Read], Entry]]:
-        """Return the items shared with the user as they appear in the root; only `mounts`, if given."""
-        mounts = await self.own.mounts() if mounts is None else mounts
-        if not mounts:
-            return []
-        shared, locations = await both(
-            self.read_shared(mounts), Locator(self.own).locations(mounts)
-        )
-        return [
-            (place, place.seen_in_root(entry, locations[entry.id].name))
-            for place, entry in shared.values()
-            if entry.id in locations
-        ]
+        """Return all entries of `mounted_from`; only `mounts`, if given."""
+        if mounts is None:
+            sharers = await self.sharers()
+        else:
+            sharers = await _by_owner(self.own, mounts, with_names=True)
+        return [each for some in await self.mounted_from(sharers) for each in some.values()]
 
     async def seen(
         self, place: Place[Read], entries: Sequence[Entry | None], known: Shared | None = None

@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import suppress
+from typing import Final
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.rights import Read
-from penncloud.services.files.history.recent import RecentUpload, recent_uploads
+from penncloud.services.files.history.recent import RecentUpload, last_upload_time, recent_uploads
 from penncloud.services.files.home.home import Home
-from penncloud.services.files.home.places import Place
+from penncloud.services.files.home.places import Place, Places, Sharer
+from penncloud.services.files.home.trees import Trees
+from penncloud.services.files.search.name_search import SearchedFolders
 from penncloud.services.files.tree.entries import ROOT, Entry, Folder, NoSuchEntry, if_exists
+from penncloud.services.files.tree.tree import Tree
+
+_OWNERS_AT_ONCE: Final = 16
 
 
 async def search_names(
@@ -21,7 +26,7 @@ async def search_names(
     """Return entries below a folder whose names contain all words of `query`, with their folders."""
     places = [await home.places.place(folder_id)]
     if folder_id == ROOT:
-        places += [place for place, entry in await home.places.mounted() if entry.is_folder]
+        places += await _shared_with_names(home.places, query)
     found: list[tuple[Folder, Entry]] = []
     for place in places:
         names = home.places.trees.memory.names
@@ -41,24 +46,78 @@ async def search_names(
     return found
 
 
+async def _shared_with_names(places: Places, query: str) -> list[Place[Read]]:
+    """Return the shared folders that the user can see, and in which a name may match a query."""
+    trees, sharers = places.trees.direct, await places.sharers()
+    roots = await trees.reads.map(_root_version, [each.owner for each in sharers], trees)
+    found = await trees.memory.names.folders_with(
+        [SearchedFolders(*root, each.ids) for root, each in zip(roots, sharers, strict=True)], query
+    )
+    matching = {sharer: ids for sharer, ids in zip(sharers, found, strict=True) if ids}
+    mounted = await places.mounted_from(list(matching))
+    return [
+        shared[each][0]
+        for shared, ids in zip(mounted, matching.values(), strict=True)
+        for each in ids
+        if each in shared
+    ]
+
+
+async def _root_version(trees: Trees, owner: str) -> tuple[Tree[Read], int]:
+    tree = trees.tree(owner)
+    return tree, (await tree.root()).tree_version
+
+
 async def recent_files(home: Home, limit: int) -> Sequence[tuple[Folder, Entry]]:
     """Return the files that were uploaded or replaced last, newest first, with their folders."""
-    found = await recent_uploads(home.own, limit)
-    by_owner: defaultdict[str, dict[str, tuple[Place[Read], str]]] = defaultdict(dict)
-    for place, entry in await home.places.mounted():
-        by_owner[place.tree.user][place.shared] = place, entry.name
-    shared = await gather(
-        recent_uploads(home.places.trees.tree(owner), limit, mounts)
-        for owner, mounts in by_owner.items()
-    )
-    for mounts, uploads in zip(by_owner.values(), shared, strict=True):
-        for upload in uploads:
-            above = [upload.entry.id, *upload.folder.ids]
-            place, name = next(mounts[each] for each in above if each in mounts)
-            folder, entry = place.seen_with_folder(upload.folder, upload.entry, name)
-            found.append(RecentUpload(upload.stored, folder, entry))
-    found.sort(key=lambda each: each.stored, reverse=True)
-    return [(each.folder, each.entry) for each in found[:limit]]
+    trees, sharers = home.places.trees.direct, await home.places.sharers()
+    found = _newest(await recent_uploads(home.own, limit), limit)
+    times = await trees.reads.map(_last_upload_time, [each.owner for each in sharers], trees)
+    waiting = sorted((time, x) for time, x in zip(times, sharers, strict=True) if time is not None)
+    # An owner whose last upload is older than a full list cannot add to it.
+    while waiting and (len(found) < limit or waiting[-1][0] > found[-1].stored):
+        latest = [sharer for _, sharer in reversed(waiting[-_OWNERS_AT_ONCE:])]
+        del waiting[-_OWNERS_AT_ONCE:]
+        found = _newest(found + await _shared_uploads(home.places, latest, limit), limit)
+    return [(each.folder, each.entry) for each in found]
+
+
+def _newest(uploads: Sequence[RecentUpload], limit: int) -> list[RecentUpload]:
+    return sorted(uploads, key=lambda each: each.stored, reverse=True)[:limit]
+
+
+async def _last_upload_time(trees: Trees, owner: str) -> float | None:
+    return await last_upload_time(trees.tree(owner))
+
+
+async def _shared_uploads(
+    places: Places, sharers: Sequence[Sharer], limit: int
+) -> list[RecentUpload]:
+    """Return the last `limit` uploads in what some owners share with the user, as the user sees them."""
+    trees = places.trees.direct
+    mounted = zip(sharers, await places.mounted_from(sharers), strict=True)
+    visible = {(sharer.owner, frozenset(mounts)): mounts for sharer, mounts in mounted if mounts}
+    of_owners = await trees.reads.map(_uploads_in, visible, trees, limit)
+    uploads = [
+        (upload, mounts)
+        for some, mounts in zip(of_owners, visible.values(), strict=True)
+        for upload in some
+    ]
+    uploads.sort(key=lambda each: each[0].stored, reverse=True)
+    found = []
+    for upload, mounts in uploads[:limit]:
+        above = [upload.entry.id, *upload.folder.ids]
+        place, mount = next(mounts[each] for each in above if each in mounts)
+        folder, entry = place.seen_with_folder(upload.folder, upload.entry, mount.name)
+        found.append(RecentUpload(upload.stored, folder, entry))
+    return found
+
+
+async def _uploads_in(
+    trees: Trees, limit: int, shared: tuple[str, frozenset[str]]
+) -> list[RecentUpload]:
+    owner, ids = shared
+    return await recent_uploads(trees.tree(owner), limit, ids)
 
 
 async def find_id_prefix(home: Home, id_prefix: str) -> tuple[Folder, Entry]:

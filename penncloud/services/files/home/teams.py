@@ -11,7 +11,7 @@ import msgspec
 from attrs import evolve, frozen
 
 from penncloud.platform.i18n import tr
-from penncloud.services.base.concurrency import both, gather
+from penncloud.services.base.concurrency import both
 from penncloud.services.base.rights import Edit, Manage, Read, Right
 from penncloud.services.files.history.trash import Trash, TrashedEntry, TrashPage
 from penncloud.services.files.home.places import Place, Places
@@ -102,20 +102,23 @@ class Teams:
 
     async def all(self) -> list[Team]:
         """Return the user's team folders, ordered by group name."""
-        mounts = await self._places.own.mounts()
-        groups = sorted(owner for each, owner in mounts.items() if is_team_folder_id(each))
-        return await self._read(groups) if groups else []
+        names = {}
+        for owner, ids, in_root in await self._places.sharers():
+            for entry_id, name in zip(ids, in_root, strict=True):
+                if is_team_folder_id(entry_id) and entry_id == team_folder_id(owner):
+                    names[owner] = name
+        groups = await self._places.trees.storage.common.groups.find_all(sorted(names))
+        return [team for each in groups if (team := self._team(each, names[each.name]))]
 
     async def get(self, group: str) -> Team:
         """Return the folder of a group. Raises NoSuchEntry."""
-        for team in await self._read([group]):
+        if team := await self._read(group):
             return team
         raise NoSuchEntry(tr("you have no such team folder"))
 
     async def at(self, place: Place[Read]) -> Team | None:
         """Return the user's team folder that contains an already resolved folder, or None."""
-        teams = await self._read([place.tree.user]) if is_team_folder_id(place.shared) else []
-        return teams[0] if teams else None
+        return await self._read(place.tree.user) if is_team_folder_id(place.shared) else None
 
     async def containing(self, folder_id: str) -> Team | None:
         """Return the user's team folder that contains this folder or deleted item, or None."""
@@ -123,19 +126,17 @@ class Teams:
         place = await self._places.find_shared(shared) if is_team_folder_id(shared) else None
         return None if place is None else await self.at(place)
 
-    async def _read(self, names: Sequence[str]) -> list[Team]:
-        user, trees = self._places.own.user, self._places.trees
-        groups, mounts = await both(
-            gather(find_group(self._places.own.table, name) for name in names),
-            Locator(self._places.own).locations(list(map(team_folder_id, names))),
-        )
-        teams = []
-        for group in filter(None, groups):
-            folder_id, right = team_folder_id(group.name), member_right(group, user)
-            if group.has_folder and right and folder_id in mounts:
-                # Who can edit shares in the name of the group. Deleting forever has an additional rule.
-                right = Right.MANAGE if right >= Right.EDIT else Right.READ
-                place = Place(trees.tree(group.name, user), folder_id, folder_id, right)
-                name = mounts[folder_id].name
-                teams.append(Team(group, user, name, place))
-        return teams
+    async def _read(self, name: str) -> Team | None:
+        own, folder_id = self._places.own, team_folder_id(name)
+        group, mounts = await both(find_group(own.table, name), Locator(own).locations([folder_id]))
+        return self._team(group, mounts[folder_id].name) if group and mounts else None
+
+    def _team(self, group: Group, name: str) -> Team | None:
+        """Return the folder of a group, which is mounted as `name`, if the user has access as a member."""
+        user, folder_id = self._places.own.user, team_folder_id(group.name)
+        if not group.has_folder or not (right := member_right(group, user)):
+            return None
+        # Who can edit shares in the name of the group. Deleting forever has an additional rule.
+        right = Right.MANAGE if right >= Right.EDIT else Right.READ
+        place = Place(self._places.trees.tree(group.name, user), folder_id, folder_id, right)
+        return Team(group, user, name, place)

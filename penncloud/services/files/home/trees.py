@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Mapping
 from typing import Final, NamedTuple, Self
 
 from attrs import field, frozen
@@ -26,8 +25,7 @@ from penncloud.services.identity.accounts import ACCOUNT, Account
 from penncloud.services.identity.quotas import Usage
 from penncloud.services.identity.rows import USER_ROWS, Group
 
-MAX_ETAG_BYTES: Final = 16 * 1024 * 1024
-_ETAG_BYTES: Final = 300
+_ENTRY_BYTES: Final = 1200
 MAX_TEAM_ENTRY_BYTES: Final = 16 * 1024 * 1024
 _MEMBER_BYTES: Final = 70
 
@@ -42,10 +40,9 @@ class TeamEntry(NamedTuple):
 
 @frozen
 class TreeCaches:
-    """The file service's in-memory caches (names, ETags, shares, paths), shared by a process's requests."""
+    """The file service's in-memory caches (names, shares, paths), shared by a process's requests."""
 
     names: NameSearch
-    shared_etags: RowCache[Hashable, Mapping[str, str]]
     summaries: ShareSummaries
     team_entries: RowCache[tuple[str, ...], TeamEntry | None]
     shared_entries: SharedEntries = field(factory=SharedEntries)
@@ -66,19 +63,13 @@ class Trees:
         self.blobs = storage.blobs
         self.grants = storage.grants
         self.environment = storage.common.environment
+        self.reads = storage.common.reads
 
     @classmethod
     def create(cls, common: Common) -> Self:
         """Build a server process's access to the files of all owners, with new caches."""
         table, environment = common.table, common.environment
         turns, blobs = KeyedLock(environment.reactor), Blobs(table, environment)
-        etags: RowCache[Hashable, Mapping[str, str]] = RowCache(
-            "folder_etags",
-            table,
-            MAX_ETAG_BYTES,
-            environment.now,
-            lambda found: _ETAG_BYTES * len(found),
-        )
         storage = Storage(
             common=common,
             turns=turns,
@@ -89,7 +80,6 @@ class Trees:
         )
         memory = TreeCaches(
             names=NameSearch(environment.run_in_thread),
-            shared_etags=etags,
             summaries=ShareSummaries(storage),
             team_entries=RowCache(
                 "team_entries", table, MAX_TEAM_ENTRY_BYTES, environment.now, _size_of
@@ -154,4 +144,4 @@ def _size_of(found: TeamEntry | None) -> int:
         return 0
     # The group is counted with each entry, because an entry can be the last to keep an old version of it.
     properties = sum(map(len, found.entry.properties.values()))
-    return 4 * _ETAG_BYTES + properties + _MEMBER_BYTES * len(found.group.members)
+    return _ENTRY_BYTES + properties + _MEMBER_BYTES * len(found.group.members)

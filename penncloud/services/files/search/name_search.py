@@ -15,7 +15,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 import zstandard
@@ -80,6 +80,14 @@ class _UserNames:
     lock: DeferredLock = field(factory=DeferredLock)
 
 
+class SearchedFolders(NamedTuple):
+    """Some folders of a tree. `version` is the present `tree_version` of its root."""
+
+    tree: Tree[Read]
+    version: int
+    ids: Sequence[str]
+
+
 class NameSearch:
     """Searches the files of all users by name."""
 
@@ -106,6 +114,30 @@ class NameSearch:
             if all(found):
                 break
         return [entry for entries in found for entry in entries][:limit]
+
+    async def folders_with(self, folders: Sequence[SearchedFolders], query: str) -> list[list[str]]:
+        """Return, for the folders of each tree, those in which `search` may find something.
+
+        Trees that have not changed since their last search take no read.
+        """
+        words = [each.encode() for each in name_words(query)]
+        if not words or not folders:
+            return [[] for _ in folders]
+        indexes, outdated = {}, []
+        for tree, version, _ in folders:
+            names = self._users.get(tree.user)
+            if names is not None and names.packed.version == version:
+                indexes[tree.user] = names.packed
+            else:
+                outdated.append(tree)
+        reads = (self._current(tree, is_exact=False) for tree in outdated)
+        for tree, packed in zip(
+            outdated, await gather_limited(_LOOKUPS_AT_ONCE, reads), strict=True
+        ):
+            indexes[tree.user] = packed
+        return await self._run_in_thread(
+            lambda: [indexes[each.tree.user].folders_with(each.ids, words) for each in folders]
+        )
 
     async def _current(self, tree: Tree[Read], *, is_exact: bool) -> PackedNames:
         """Return a tree's name index, updated. Unless it `is_exact`, it can have files that are gone."""

@@ -185,9 +185,17 @@ class PackedNames(msgspec.Struct, array_like=True, dict=True):
                         return list(found)
         return list(found)
 
+    def folders_with(self, folder_ids: Sequence[str], words: Sequence[bytes]) -> list[str]:
+        """Return those of some folders below which `find` has a result."""
+        # One pass over a small index takes less time than a search in each folder.
+        if len(self.blocks) <= len(folder_ids) and not any(
+            all(word in block.lines for word in words) for block in self.blocks
+        ):
+            return []
+        return [each for each in folder_ids if self.find(each, words, 1, with_hidden=True)]
+
     def _spans_below(self, folder_id: str) -> Iterator[_Span]:
-        if folder_id in self.ids:
-            number = self.ids.index(folder_id)
+        if (number := self.numbers.get(folder_id)) is not None:
             level = range(number, number + 1)
             while level:
                 yield from self._spans(level)

@@ -205,7 +205,7 @@ async def is_unowned(table: Table, name: str) -> bool:
 
 async def emptied_groups(groups: Groups, user: str) -> set[str]:
     """Return the groups whose mail nobody gets once a user is deleted."""
-    found = await groups.find_all(await groups.of(user))
+    found = await groups.joined(user)
     return {x.name for x in found if x.members == (user,) and not x.takes_mail_without_members}
 
 

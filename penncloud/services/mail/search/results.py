@@ -20,7 +20,7 @@ from penncloud.services.mail.addresses.local_addresses import LocalAddresses, cl
 from penncloud.services.mail.mailbox.folders import DRAFTS, JUNK, TRASH
 from penncloud.services.mail.mailbox.mailbox import MailboxMessage
 from penncloud.services.mail.message.summary import shown_snippet
-from penncloud.services.mail.search.index import document_of
+from penncloud.services.mail.search.index import MailIndex, Snapshot, document_of
 from penncloud.services.mail.search.query import (
     MAX_ADDRESSES,
     Circumstances,
@@ -53,8 +53,10 @@ class MailResults:
             self._shared.all(user, only_inbox=True), self._common.people.get(user)
         )
         before, zone = parse_position(after), str(person.zone)
+        snapshots = await self._common.reads.map(self._snapshot, [x.access.owner for x in listed])
         outcomes = await gather(
-            self._search(each.access, query.text, zone, before, limit) for each in listed
+            self._search(each.access, snapshot, query.text, zone, before=before, limit=limit)
+            for each, snapshot in zip(listed, snapshots, strict=True)
         )
         pages = [
             (each.access, page)
@@ -89,15 +91,27 @@ class MailResults:
             note=note if all(page.is_complete for _, page in pages) else _INCOMPLETE,
         )
 
+    async def _snapshot(self, owner: str) -> Snapshot:
+        return await MailIndex(self._shared.own(owner).mailbox).snapshot()
+
     async def _search(
-        self, access: MailboxAccess, text: str, zone: str, before: Document | None, limit: int
+        self,
+        access: MailboxAccess,
+        known: Snapshot,
+        text: str,
+        zone: str,
+        *,
+        before: Document | None,
+        limit: int,
     ) -> SearchResult | BadQuery:
         """Search one mailbox. Errors are returned, not raised: a folder need not exist in every mailbox."""
         now = self._common.environment.now()
         circumstances = await reader_circumstances(self._addresses, access.owner, text, now, zone)
         try:
             query = parse_query(text, circumstances)
-            return await MailSearch(access.mailbox).search(query, before=before, limit=limit)
+            return await MailSearch(access.mailbox).search(
+                query, before=before, limit=limit, known=known
+            )
         except BadQuery as error:
             return error
 

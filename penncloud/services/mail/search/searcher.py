@@ -129,13 +129,19 @@ class MailSearch:
         self._index = MailIndex(mailbox)
 
     async def search(
-        self, query: Query, *, before: Document | None = None, limit: int = 50
+        self,
+        query: Query,
+        *,
+        before: Document | None = None,
+        limit: int = 50,
+        known: Snapshot | None = None,
     ) -> SearchResult:
         """Return the newest matching messages. `before` is `SearchResult.next` of the previous page.
 
-        Messages in Junk and Trash are only found with `in:`. Raises BadQuery.
+        Messages in Junk and Trash are only found with `in:`. `known` is a current snapshot of the index.
+        Raises BadQuery.
         """
-        known = await self._index.snapshot()
+        known = known or await self._index.snapshot()
         if known.is_complete:
             with suppress(Conflict):
                 return await self._search(known, query.condition, before, limit, is_complete=True)
@@ -176,7 +182,8 @@ class MailSearch:
                     if page.next is not None:
                         break
         await self._examine(batch, page)
-        await self._index.check_not_merged(state)
+        if state.segments:
+            await self._index.check_not_merged(state)
         if page.lacks_attachments:
             is_complete = False
             await self._mailbox.row.jobs.report_change(INDEXING, self._mailbox.name)

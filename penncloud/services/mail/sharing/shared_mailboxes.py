@@ -194,9 +194,14 @@ class SharedMailboxes:
     ) -> list[ListedMailbox]:
         """Return the mailboxes that others share with a user. `own` is the overview of the user's one."""
         groups = await self._common.groups.find_all(own.groups) if own.groups else []
-        found = await gather(
-            self._listed(each, user, only_inbox) for each in groups if user in each.members
-        )
+        joined = [each for each in groups if user in each.members]
+        asked = [(each.name, only_inbox and each.has_mailbox) for each in joined]
+        overviews = await self._common.reads.map(self._overview, asked)
+        found = [
+            ListedMailbox(MailboxAccess(self._mailbox(group.name), user, group), overview)
+            for group, overview in zip(joined, overviews, strict=True)
+            if overview and (group.has_mailbox or any(x.messages for x in overview.folders))
+        ]
         users = sorted(set(own.groups) - {each.name for each in groups})
         delegated = await gather(self._listed_delegated(each, user, only_inbox) for each in users)
         return [each for each in (*found, *delegated) if each is not None]
@@ -217,15 +222,12 @@ class SharedMailboxes:
             if not each.access.is_shared or (has_push and each.access.group):
                 await _set_has_push(self._mailbox(each.access.owner), has_push)
 
-    async def _listed(self, group: Group, user: str, only_inbox: bool) -> ListedMailbox | None:
-        mailbox = self._mailbox(group.name)
+    async def _overview(self, asked: tuple[str, bool]) -> Overview | None:
+        owner, only_inbox = asked
         try:
-            overview = await shown_overview(mailbox, only_inbox=only_inbox and group.has_mailbox)
+            return await shown_overview(self._mailbox(owner), only_inbox=only_inbox)
         except MailboxClosed:
             return None
-        if not group.has_mailbox and not any(each.messages for each in overview.folders):
-            return None
-        return ListedMailbox(MailboxAccess(mailbox, user, group), overview)
 
     def watch_access(
         self, access: MailboxAccess, changed: Callable[[], None]

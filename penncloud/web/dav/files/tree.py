@@ -8,7 +8,6 @@ from functools import cached_property
 from typing import Any, ClassVar, Final, Unpack
 
 from penncloud.services.base.blobs import UploadExpired
-from penncloud.services.base.concurrency import gather
 from penncloud.services.base.locks import Locks, Path
 from penncloud.services.base.records import Span
 from penncloud.services.base.rights import Read
@@ -18,6 +17,7 @@ from penncloud.services.files.home.latest import with_edits, with_script_values
 from penncloud.services.files.home.places import Shared
 from penncloud.services.files.home.team_lookups import Found, find_in_team, find_team_folders
 from penncloud.services.files.home.transfer_records import StillRunning
+from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.tree.entries import (
     FAVOURITE,
     Changed,
@@ -202,11 +202,11 @@ class DavFiles(ResourceTree[File]):
         if QUOTA_AVAILABLE in names or QUOTA_USED in names:
             usages = {each.place.tree.user: each.room for each in self.teams.values()}
             others = [owner for owner in owners if owner not in usages]
-            rooms = await gather(Space(files.tree(owner)).room() for owner in others)
+            rooms = await files.trees.reads.map(_room_of, others, files.trees)
             usages.update(zip(others, rooms, strict=True))
         unlocked = set()
         if LOCKDISCOVERY in names:
-            locks = await gather(files.held_locks(owner) for owner in owners)
+            locks = await files.trees.reads.map(files.held_locks, owners)
             unlocked = {owner for owner, found in zip(owners, locks, strict=True) if not found}
         for file in shared:
             self._owners[file.share] = file.entry.owner, usages.get(file.entry.owner)

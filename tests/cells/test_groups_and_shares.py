@@ -1,0 +1,115 @@
+"""More groups and more shares take no more round trips, also after a change."""
+
+import json
+from functools import partial
+
+from twisted.trial.unittest import SynchronousTestCase
+
+from penncloud.services.files.tree.entries import ROOT
+from tests.cells.scenario import receive, world
+from tests.harness.costs import count_reads
+from tests.rights.servers import Servers
+from tests.rights.table import ADMIN, OWNER
+from tests.rights.world import COLLEAGUE, PASSWORD
+from tests.tiers import second_tier
+
+_ETAG = "<propfind><prop><getetag/></prop></propfind>"
+_POLL = f"PROPFIND /remote.php/dav/files/owner/ {_ETAG}"
+_FILES = _POLL, "GET /files/", "GET /file/recent", "GET /file/search?q=zebra"
+_PAGES = (
+    *_FILES,
+    "GET /",
+    "GET /search?q=zebra",
+    "GET /notifications/state",
+    "GET /calendar",
+    "GET /contacts",
+    "GET /mail",
+    "GET /mail/compose",
+    "GET /chat/channels",
+    "GET /api/v1/chat/channels",
+    "GET /api/v1/chat/memberships",
+    "GET /api/v1/shares",
+    "GET /file/templates",
+    "GET /trash?part=calendars",
+    "GET /trash?part=contacts",
+    'IMAP LIST "" *',
+)
+_PARTS = json.dumps(
+    dict.fromkeys(("folder", "mailbox", "channel", "calendar", "address_book"), True)
+)
+
+
+@second_tier
+class GroupsAndSharesTests(SynchronousTestCase):
+    def setUp(self):
+        self.servers = Servers(world().present)
+        self.cloud = self.servers.cloud
+        self.send = partial(world().send, servers=self.servers, headers={"depth": "0"})
+        self.changes = 0
+
+    def add_group(self, number):
+        group = {"name": f"team{number}", "members": [OWNER, COLLEAGUE]}
+        self.send(ADMIN, f"POST /api/v1/groups {json.dumps(group)}")
+        self.send(ADMIN, f"PATCH /api/v1/groups/team{number} {_PARTS}")
+
+    def add_sharer(self, number):
+        async def share(name):
+            await self.cloud.accounts.create(name, PASSWORD)
+            folder = await self.cloud.files.home(name).create_folder(ROOT, name)
+            await self.cloud.files.shares(name).share(folder, OWNER, can_edit=False)
+
+        self.servers.wait(share(f"sharer{number}"))
+
+    def round_trips(self, request, change):
+        self.servers.clock.advance(400)
+        self.servers.run_jobs()
+        for _ in range(4):
+            self.send(OWNER, request)
+        self.changes += 1
+        change()
+        self.servers.table.calls.clear()
+        self.send(OWNER, request)
+        return len(self.servers.table.calls)
+
+    def check(self, add, requests, change):
+        counts = []
+        for numbers in range(10), range(10, 30):
+            for number in numbers:
+                add(number)
+            for request in requests:  # A first search makes the indexes.
+                self.send(OWNER, request)
+            change()
+            counts.append({each: self.round_trips(each, change) for each in requests})
+        small, large = counts
+        self.assertEqual({x: (small[x], large[x]) for x in requests if large[x] > small[x] + 2}, {})
+
+    def test_groups_without_a_change(self):
+        self.check(self.add_group, _PAGES, lambda: None)
+
+    def test_groups_after_changes_in_one_of_them(self):
+        def change():
+            self.send(COLLEAGUE, f"PUT /dav/team0/plan.txt {self.changes}")
+            self.send(COLLEAGUE, 'PATCH /api/v1/calendars/team0~default {"color": "#112233"}')
+            receive(self.servers, "team0")
+
+        self.check(self.add_group, _PAGES, change)
+
+    def test_groups_after_a_change_of_another_group(self):
+        def change():
+            self.send(ADMIN, f'PATCH /api/v1/groups/lab {{"description": "{self.changes}"}}')
+
+        self.check(self.add_group, _PAGES, change)
+
+    def test_sharers_after_an_upload_of_one_of_them(self):
+        def change():
+            home = self.cloud.files.home("sharer0")
+            self.servers.wait(home.create_file(ROOT, "plan.txt", b"", overwrite=True))
+
+        self.check(self.add_sharer, _FILES, change)
+
+    def test_rights_to_many_folders_read_no_list_of_groups(self):
+        for number in range(10):
+            self.add_group(number)
+        reads = count_reads(self.servers.table, b"memberships")
+        self.send(OWNER, "GET /file/shared-with-me")
+        self.assertEqual(reads["cells"], 0)
