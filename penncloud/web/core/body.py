@@ -24,7 +24,8 @@ HIGH_WATER: Final = 256 * 1024
 # each of several parallel uploads gets on the slowest lines, and allows pauses of a minute.
 RATE_WINDOW_S: Final = 120.0
 RATE_WINDOW_BYTES: Final = 240 * 1024
-# Large bodies in transfer at a time. An upload takes up to 6 MB of memory, a form 1 MB.
+# Large bodies in transfer at a time. An upload takes up to 3 MB of memory besides the chunks that are being
+# written, and a form 1 MB.
 MAX_BODIES: Final = 64
 MAX_BODIES_PER_ACCOUNT: Final = 16
 # The same for bodies above 1 MiB that a route needs whole: mail with attachments in the JSON API.
