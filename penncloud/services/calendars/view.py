@@ -18,6 +18,7 @@ from collections.abc import (
     AsyncIterator,
     Awaitable,
     Callable,
+    Container,
     Coroutine,
     Iterable,
     Mapping,
@@ -516,16 +517,22 @@ class CalendarView(Generic[_Checked_co]):
         return (await self.occurrences_and_tasks(start_s, end_s, zone, ()))[0]
 
     async def occurrences_and_tasks(
-        self, start_s: float, end_s: float, zone: tzinfo, due: Sequence[tuple[float, float]]
+        self,
+        start_s: float,
+        end_s: float,
+        zone: tzinfo,
+        due: Sequence[tuple[float, float]],
+        task_etags: Container[str] = (),
     ) -> tuple[list[ShownOccurrence], list[Item]]:
         """Return the event occurrences in a time range, and the first open tasks due in each range of `due`.
 
-        For these ranges, dates and floating times count as UTC.
+        For these ranges, dates and floating times count as UTC. `task_etags` are known to be those of
+        tasks, which then are not parsed.
         """
         environment, shown, tasks = self.environment, list[ShownOccurrence](), list[Item]()
         found = await self._candidates(start_s, end_s, zone, "VEVENT", due if self.can_read else ())
         async for item in self._read(found):
-            if item.content.kind == "VTODO":
+            if item.etag in task_etags or item.content.kind == "VTODO":
                 tasks += [] if item.is_masked else [item]
                 continue
             async for each in paced(environment, item.content.occurrences(start_s, end_s, zone)):

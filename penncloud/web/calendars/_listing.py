@@ -6,7 +6,7 @@ import hashlib
 from collections.abc import Hashable, Sequence
 from datetime import date, datetime, time, timedelta, tzinfo
 from math import inf
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
 import msgspec
@@ -29,7 +29,6 @@ from penncloud.services.calendars.scheduling.participants import (
     find_attendee,
 )
 from penncloud.services.calendars.scheduling.texts import NO_TITLE
-from penncloud.services.calendars.tasks import Task
 from penncloud.services.calendars.view import (
     BOARD_COLUMNS,
     INVITED,
@@ -40,7 +39,7 @@ from penncloud.services.calendars.view import (
     event_title,
     event_url,
 )
-from penncloud.web.calendars._task_rows import ROW_BYTES, TaskRow, ordered, row_of
+from penncloud.web.calendars._task_rows import TaskRow, TaskRows, display_version, ordered
 from penncloud.web.core.context import WebContext
 
 MAX_SHOWN: Final = 2000
@@ -242,6 +241,12 @@ class Listing:
 _Contents = tuple[Sequence[Listed], Sequence[TaskRow]]
 
 
+class _Kept(NamedTuple):
+    token: str | None = None  # of the calendar
+    events: Sequence[Listed] = ()
+    tasks: TaskRows = TaskRows()
+
+
 class EventLists:
     """Lists the events of calendars for display, and caches them until the calendar changes.
 
@@ -251,7 +256,7 @@ class EventLists:
     def __init__(self, context: WebContext, *, with_details: bool = False) -> None:
         self._context = context
         self._has_details = with_details
-        self._kept: Cache[Hashable, _Contents] = Cache("event_lists", _KEPT_BYTES)
+        self._kept: Cache[Hashable, _Kept] = Cache("event_lists", _KEPT_BYTES)
 
     async def today(self, user: str, zone: tzinfo, day: date, csrf: str) -> str:
         """Render today's events and tasks for the home page."""
@@ -318,18 +323,15 @@ class EventLists:
     ) -> _Contents:
         context = self._context
         key = view.user, view.key, first, stop, zone, today, reader_locale.get()
-        version = view.collection.id, view.token, view.can_write, view.title, view.color
-        contents = self._kept.get(key, version)
-        if contents is None:
+        token, version = view.token, display_version(view, context.cloud)
+        kept = self._kept.get(key, version) or _Kept()
+        if kept.token != token:
             due = _due_ranges(first, stop, zone, today) if today and today < stop else []
-            span = instant(first, zone), instant(stop, zone)
-            found, items = await view.occurrences_and_tasks(*span, zone, due)
-            rows = [
-                row_of(Task.of(view.require(Read), x), zone, color_of(view), context.cloud)
-                async for x in paced(context.environment, items)
-            ]
-            since = first if today and today < first else date.min
-            tasks = [x for x in rows if since <= x.day < stop and x.concerns(view.user)]
+            span, tasks = (instant(first, zone), instant(stop, zone)), TaskRows()
+            found, items = await view.occurrences_and_tasks(*span, zone, due, kept.tasks.etags)
+            if items:
+                readable, color = view.require(Read), color_of(view)
+                tasks = await kept.tasks.replaced_by(items, readable, zone, color, context.cloud)
             title = translate(view.shown_title)
             events = [
                 listed_of(view, x, zone, _answer(context, view.owner, x), title)
@@ -342,9 +344,11 @@ class EventLists:
                 _LISTED_BYTES + 2 * len(each.grid_json) + len(each.meeting) + len(each.description)
                 for each in events
             )
-            contents = events, tasks
-            self._kept.put(key, contents, version, size_bytes=size_bytes + ROW_BYTES * len(tasks))
-        return contents
+            kept = _Kept(token, events, tasks)
+            self._kept.put(key, kept, version, size_bytes=size_bytes + tasks.size_bytes)
+        since = first if today and today < first else date.min
+        rows = [x for x in kept.tasks.all if since <= x.day < stop and x.concerns(view.user)]
+        return kept.events, rows
 
 
 def _due_ranges(first: date, stop: date, zone: tzinfo, today: date) -> list[tuple[float, float]]:

@@ -24,7 +24,15 @@ from penncloud.services.identity.accounts import is_person_name
 from penncloud.services.identity.profiles import Person
 from penncloud.web.calendars._listing import color_of, version_of
 from penncloud.web.calendars._results import TASKS_PATH
-from penncloud.web.calendars._task_rows import ROW_BYTES, Family, TaskRow, families, ordered, row_of
+from penncloud.web.calendars._task_rows import (
+    Family,
+    TaskRow,
+    TaskRows,
+    display_version,
+    families,
+    ordered,
+    row_of,
+)
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.errors import WebError
@@ -85,7 +93,7 @@ class TaskLists(Pages):
 
     def __init__(self, context: WebContext) -> None:
         super().__init__(context)
-        self._kept: Cache[Hashable, Sequence[TaskRow]] = Cache("task_lists", _KEPT_BYTES)
+        self._kept: Cache[Hashable, tuple[str, TaskRows]] = Cache("task_lists", _KEPT_BYTES)
 
     async def show(self, request: WebRequest) -> bytes:
         query, zone, overview = request.query, time_zone(request), await self.overview(request)
@@ -193,14 +201,10 @@ class TaskLists(Pages):
     async def _rows(
         self, view: CalendarView[Read], zone: tzinfo, *, are_done: bool
     ) -> Sequence[TaskRow]:
-        key = view.user, view.key, zone, are_done
-        version = view.collection.id, view.token, view.can_write, view.title, view.color
-        if (rows := self._kept.get(key, version)) is None:
-            items = await view.tasks(MAX_LISTED_TASKS + 1, are_done=are_done)
-            rows = [
-                self.row(Task.of(view, item), zone)
-                async for item in paced(view.environment, items)
-                if not item.is_masked
-            ]
-            self._kept.put(key, rows, version, size_bytes=ROW_BYTES * len(rows))
-        return rows
+        key, version = (view.user, view.key, zone, are_done), display_version(view, self._cloud)
+        token, rows = self._kept.get(key, version) or (None, TaskRows())
+        if token != view.token:
+            token, items = view.token, await view.tasks(MAX_LISTED_TASKS + 1, are_done=are_done)
+            rows = await rows.replaced_by(items, view, zone, color_of(view), self._cloud)
+            self._kept.put(key, (token, rows), version, size_bytes=rows.size_bytes)
+        return rows.all

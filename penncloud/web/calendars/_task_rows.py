@@ -3,18 +3,21 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import date, datetime, timedelta, tzinfo
 from typing import Any, Final
 
 import msgspec
+from attrs import field, frozen
 
 from penncloud.platform.i18n import tr, translate
+from penncloud.platform.scheduling.long_work import paced
+from penncloud.services.base.rights import Read
 from penncloud.services.calendars.ical import todo_details, todos
 from penncloud.services.calendars.ical.times import Time, wall_clock
 from penncloud.services.calendars.scheduling.texts import NO_TITLE
 from penncloud.services.calendars.tasks import Task
-from penncloud.services.calendars.view import event_url
+from penncloud.services.calendars.view import BusyTimes, CalendarView, Item, event_url
 from penncloud.services.common import Common
 
 PRIORITIES: Final = {
@@ -24,7 +27,7 @@ PRIORITIES: Final = {
     0: tr("No priority"),
 }
 # What a `TaskRow` takes in a cache.
-ROW_BYTES: Final = 2000
+_ROW_BYTES: Final = 2000
 # Of one day, and of the overdue ones. More would push the hours of the grid out of sight.
 _MOST_ALL_DAY: Final = 4
 _LENGTH_IN_GRID: Final = timedelta(minutes=30)
@@ -105,6 +108,51 @@ def row_of(task: Task, zone: tzinfo, color: str, common: Common) -> TaskRow:
         can_tick=view.can_write,
         fingerprint=fingerprint_of(task),
     )
+
+
+def display_version(view: CalendarView[BusyTimes], common: Common) -> object:
+    """Return what the display of a calendar's events and tasks depends on, besides these themselves."""
+    renames = common.renamed.version
+    return view.collection.id, view.shown_key, view.can_write, view.title, view.color, renames
+
+
+@frozen
+class TaskRows:
+    """The rows of some tasks of a calendar, by the name, ETag and time of their objects.
+
+    Parsing takes most of the time of a row. So after a change, only the changed tasks are parsed again.
+    """
+
+    _by_source: Mapping[tuple[str, str, float], TaskRow] = field(factory=dict)
+
+    @property
+    def all(self) -> list[TaskRow]:
+        return list(self._by_source.values())
+
+    @property
+    def etags(self) -> set[str]:
+        return {etag for _, etag, _ in self._by_source}
+
+    @property
+    def size_bytes(self) -> int:
+        return _ROW_BYTES * len(self._by_source)
+
+    async def replaced_by(
+        self,
+        items: Iterable[Item],
+        view: CalendarView[Read],
+        zone: tzinfo,
+        color: str,
+        common: Common,
+    ) -> TaskRows:
+        """Return the rows of the unmasked `items`. The zone and `display_version` must be as before."""
+        rows = {}
+        async for item in paced(view.environment, items):
+            if not item.is_masked:
+                source = item.name, item.etag, item.modified
+                known = self._by_source.get(source)
+                rows[source] = known or row_of(Task.of(view, item), zone, color, common)
+        return TaskRows(rows)
 
 
 def fingerprint_of(task: Task) -> str:

@@ -6,11 +6,13 @@ import re
 from base64 import b64decode
 from datetime import datetime
 from functools import partial
+from random import Random
 from zoneinfo import ZoneInfo
 
 from penncloud.services.calendars import alarms_of_others
 from penncloud.services.calendars.calendars import CLEANUP
 from penncloud.services.calendars.feature import CalendarsFeature
+from penncloud.services.calendars.ical import objects
 from penncloud.services.calendars.ical.fields import EventFields
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.ical.todo_details import reminder_times
@@ -403,6 +405,40 @@ class DayTests(TaskCase):
         self.assertIn("one", await self.on_home_page(self.browser))
         last = ["14T00:00 More overdue tasks", "14T00:00 one"]
         self.assertEqual((await self.in_grid("view=day"))[3:], last)
+
+    async def test_after_a_change_only_the_changed_task_is_parsed(self):
+        for number in range(20):
+            await self.task("DUE;VALUE=DATE:20200101", name=f"old{number}")
+        await self.listed()
+        await self.in_grid("view=day")
+        await self.task("DUE;VALUE=DATE:20231114", name="old7")
+        parsed, parse = [], objects.parse_calendar
+        self.patch(objects, "parse_calendar", lambda data: parsed.append(data) or parse(data))
+        self.assertEqual((await self.listed())[-3:-1], ["Today", "old7"])
+        self.assertEqual((await self.in_grid("view=day"))[-1], "14T00:00 old7")
+        self.assertEqual(len(parsed), 2)
+
+    async def test_kept_rows_equal_new_ones_after_any_changes(self):
+        chance, names = Random(1), set()
+        details = "DUE;VALUE=DATE:20200101", "DUE:20231115T080000Z", "STATUS:COMPLETED"
+
+        async def pages():
+            lists = [await self.listed(each) for each in ("", "done=1")]
+            return lists, await self.in_grid("view=week")
+
+        for _ in range(20):
+            name = chance.choice("abcd")
+            if name in names and chance.random() < 0.3:
+                await (await self.cloud.calendars.open("ada")).delete(name)
+                names.remove(name)
+            else:
+                await self.task(
+                    chance.choice(details), f"PRIORITY:{chance.randrange(9)}", name=name
+                )
+                names.add(name)
+            kept = await pages()
+            self.cloud.renamed.version += 1  # All rows depend on it.
+            self.assertEqual(kept, await pages())
 
     async def test_many_tasks_of_a_day_leave_room_for_its_hours(self):
         for name in "abcdef":
