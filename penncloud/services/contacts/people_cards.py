@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import tr
-from penncloud.platform.scheduling.long_work import chunks
+from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.base.records import ReadOnlyRow
 from penncloud.services.collections.collections import (
     Changes,
@@ -61,6 +61,7 @@ class PeopleCards:
     ) -> None:
         self.domain = domain
         self._directory = directory
+        self._environment = environment
         self._people = people
         self._index = PeopleIndex(directory, environment, self._values_of)
 
@@ -127,7 +128,7 @@ class PeopleCards:
         reached = records[limit - 1].version if len(records) > limit > 0 else None
         more = reached is not None and reached < min(records[-1].version, collection.sequence)
         entries = []
-        for record in records:
+        async for record in paced(self._environment, records):
             if more and reached is not None and record.version > reached:
                 break
             if _is_listed(person := record.person):

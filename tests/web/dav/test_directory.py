@@ -12,6 +12,7 @@ from penncloud.services.identity.profiles import (
     PERSONS,
     Person,
 )
+from penncloud.store.table import PAGE_CELLS
 from tests.harness.memory_table import SCANS, WRITES
 from tests.tiers import sample
 from tests.web.dav.client import properties
@@ -141,6 +142,17 @@ class DirectoryTests(HomeCase):
         self.assertEqual(names(answer), ["adam.vcf", "jo.vcf"])
         self.assertEqual(failures(answer), {f"{PEOPLE}ada.vcf": 404})
         self.assertEqual([each for each in scans if each.row == DIRECTORY_ROW.row()], [])
+
+    async def test_a_long_listing_reads_the_directory_once(self):
+        count = len(await self.cards()) + 2 * PAGE_CELLS
+        for number in range(2 * PAGE_CELLS):
+            put = PERSONS[f"p{number}"].put(Person(full_name="P"))
+            await DIRECTORY_ROW.open(self.cloud.table).mutate([put, LAST_CHANGE.mark()])
+        scans = self.cloud.table.record(SCANS)
+        self.assertEqual(len(names((await self.sync(PEOPLE))[0])), count)
+        listing = await self.find(PEOPLE, "<getetag/>", "1")
+        self.assertEqual(len(listing), count + 1)
+        self.assertEqual(sum(each.row == DIRECTORY_ROW.row() for each in scans), 2 * 3)
 
     async def check_that_jo_is_seen(self, change):
         await self.search("nevada")

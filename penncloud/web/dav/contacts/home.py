@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any, Final
@@ -44,6 +45,8 @@ class BookFolder(Folder):
         self.properties = {name: xml for name, xml in stored.items() if name.startswith("{")}
         self.may_write = book.can_write
         self.may_configure = book.can_manage
+        if book.people:  # Each page would read the whole directory.
+            self.page_size = sys.maxsize
 
     async def objects(self, names: Sequence[str]) -> list[StoredObject]:
         return await self.book.objects(names)

@@ -14,7 +14,6 @@ from penncloud.services.collections.collections import (
     NoSuchCollection,
     UnknownToken,
 )
-from penncloud.store.table import PAGE_CELLS
 from penncloud.web.core.errors import ClientGone, WebError, sentence
 from penncloud.web.dav.core.call import Call
 from penncloud.web.dav.core.errors import DavError
@@ -111,7 +110,7 @@ async def sync_collection(listing: ObjectListing, top: Node[Any], body: Element)
     listed: set[str] = set()
     more = True
     while more and len(listed) != limit:
-        room = PAGE_CELLS if limit is None else min(PAGE_CELLS, limit - len(listed))
+        room = folder.page_size if limit is None else min(folder.page_size, limit - len(listed))
         try:
             page = await folder.changes(token, room)
         except UnknownToken as error:

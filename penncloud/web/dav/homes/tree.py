@@ -86,6 +86,7 @@ class Folder(ABC):
     resource_type: str  # the element beside `collection`
     privileges: Sequence[str] = ()  # besides those to read and write
     source: Header | None = None  # of the object that this request copies or moves here
+    page_size: int = PAGE_CELLS  # the `limit` of `changes` with which a listing is read
 
     @abstractmethod
     async def objects(self, names: Sequence[str]) -> Sequence[Stored]:
@@ -281,7 +282,7 @@ class Home(ResourceTree[Node[F]]):
         folder = collection.folder
         if folder is None:
             return [Node.of_folder(each) for each in await self.folders()], None
-        page = await folder.changes(cursor or "", PAGE_CELLS)
+        page = await folder.changes(cursor or "", folder.page_size)
         nodes = [Node.of_entry(folder, each) for each in page.entries if each.etag]
         return nodes, page.token if page.more else None
 
