@@ -23,7 +23,14 @@ from penncloud.services.calendars.calendars import FEATURE, Calendars
 from penncloud.services.calendars.cells import CALENDAR_ROWS
 from penncloud.services.calendars.ical.todo_details import assignees_of
 from penncloud.services.calendars.ical.todos import is_done
-from penncloud.services.calendars.view import SEPARATOR, BusyTimes, CalendarView, Item, event_url
+from penncloud.services.calendars.view import (
+    SEPARATOR,
+    BusyTimes,
+    CalendarView,
+    Item,
+    calendar_path,
+    event_url,
+)
 from penncloud.services.collections.collections import Collection
 from penncloud.services.identity.renamed_users import shown_name
 
@@ -80,10 +87,16 @@ class CalendarNotifications(Source):
         self, user: str, stored: Sequence[Notification], settings: Settings
     ) -> SourceNotifications:
         stored = [replace(each, url=self._with_username(each.url)) for each in stored]
-        checked = [x for x in stored if x.key.startswith(_BY_KEY) or _EVENTS in x.url]
-        found, rows = [each for each in stored if each not in checked], list[bytes]()
+        found, rows, by_calendar = [], list[bytes](), dict[str, list[Notification]]()
+        for each in stored:
+            if calendar := _calendar_of(each):
+                by_calendar.setdefault(calendar, []).append(each)
+            else:
+                found.append(each)
         response_urls: dict[str, str] = {}
-        for view in await self._calendars.of(user) if checked else ():
+        for view in await self._calendars.of(user) if by_calendar else ():
+            places = _digest(view.owner, view.collection.id), calendar_path(view)
+            checked = [each for place in places for each in by_calendar.get(place, ())]
             names = {x.key: name for x in checked if (name := _object_in(view, x)) is not None}
             own = [each for each in checked if each.key in names]
             if not view.can_read:
@@ -125,20 +138,24 @@ def _is_of_task(notification: Notification) -> bool:
     return notification.url.split("/")[3:4] == ["tasks"]
 
 
-def _object_in(view: CalendarView[BusyTimes], notification: Notification) -> str | None:
-    """Return the name of the event or task in this calendar that a notification is about.
+def _calendar_of(notification: Notification) -> str:
+    """Return the digest or the path of the calendar on which a notification depends, or ""."""
+    if notification.key.startswith(_BY_KEY):
+        return notification.key.split("/")[2]
+    return "/".join(notification.url.split("/")[:3]) if _EVENTS in notification.url else ""
 
-    The result is "" if it is about none, and None if it belongs to another calendar.
+
+def _object_in(view: CalendarView[BusyTimes], notification: Notification) -> str | None:
+    """Return the name of the event or task in its calendar that a notification is about.
+
+    The result is "" if it is about none, and None if its URL should name one but does not.
     """
     path = notification.url.partition("?")[0]
     prefix = event_url(view, "", action="tasks" if _is_of_task(notification) else "events")
     name = unquote(path.removeprefix(prefix)) if path.startswith(prefix) else None
     if not notification.key.startswith(_BY_KEY):
         return name
-    parts = notification.key.split("/")
-    if parts[2] != _digest(view.owner, view.collection.id):
-        return None
-    return "".join(parts[4:]) or name or ""
+    return "".join(notification.key.split("/")[4:]) or name or ""
 
 
 def _digest(owner: str, collection_id: str) -> str:
