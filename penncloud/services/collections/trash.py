@@ -44,7 +44,8 @@ MIN_COLLECTION_BYTES: Final = 1_000_000
 MAX_COLLECTION_BYTES: Final = MAX_TRASH_BYTES // 2
 READS_AT_ONCE: Final = 8
 _REMOVED_AT_ONCE: Final = 50  # each takes up to five operations
-_UNDONE_AMONG: Final = 200
+# An undo usually concerns one of the last deletions.
+_UNDONE_AMONG: Final = (5, 200)
 _KEY: Final = re.compile(r"([0-9a-f]{24,40})\.([0-9a-z]{1,16})\.([!-~]{1,100})")
 
 Position = tuple[float, str]  # see `TrashItem.position`
@@ -232,8 +233,11 @@ class Trash:
 
     async def last_named(self, place: str, name: str) -> Trashed | None:
         """Return the trash entry of a recently deleted object with this name, or None."""
-        latest = await self.latest(place, _UNDONE_AMONG)
-        return next((each for each in latest if each.entry.name == name), None)
+        for limit in _UNDONE_AMONG:
+            for each in await self.latest(place, limit):
+                if each.entry.name == name:
+                    return each
+        return None
 
     async def around(self, trashed: Trashed, limit: int) -> list[Trashed]:
         """Return up to `limit` trash entries on each side of a given entry."""
@@ -277,8 +281,9 @@ class Trash:
 
     async def expire(self, timeline: Timeline) -> float | None:
         """Remove what is too old, and the oldest items of a full trash. Return when the next one is due."""
-        places = await self.places()
-        while oldest := await self._oldest(places):
+        places, limit = await self.places(), 1  # Most runs find that nothing is due.
+        while oldest := await self._oldest(places, limit):
+            limit = _REMOVED_AT_ONCE
             excess = await self._row.get(TRASH_SIZE, 0) - MAX_TRASH_BYTES
             ended = []
             for each in oldest:
@@ -290,10 +295,10 @@ class Trash:
                 return timeline.end(oldest[len(ended)].deleted_at, KEPT_S)
         return None
 
-    async def _oldest(self, places: Sequence[str]) -> list[Trashed]:
-        reads = (self._first(each, TRASH.under(each), _REMOVED_AT_ONCE) for each in places)
+    async def _oldest(self, places: Sequence[str], limit: int) -> list[Trashed]:
+        reads = (self._first(each, TRASH.under(each), limit) for each in places)
         found = [each for page in await gather_limited(READS_AT_ONCE, reads) for each in page]
-        return sorted(found, key=lambda each: each.position)[:_REMOVED_AT_ONCE]
+        return sorted(found, key=lambda each: each.position)[:limit]
 
     async def _first(self, place: str, span: Span[str, TrashEntry], limit: int) -> list[Trashed]:
         page = await self._row.take(span, limit)

@@ -123,6 +123,8 @@ async def rename_group(book: AddressBook[Edit], group: str, title: str) -> None:
 
 
 async def _card_titles(book: AddressBook[Read]) -> dict[str, str]:
+    if not book.collection.count:
+        return {}
     found = await book.stored().index_after(GROUP_CARDS, "", MAX_GROUPS)
     return {name: title for _, name, title in found}
 
