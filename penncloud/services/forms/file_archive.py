@@ -35,7 +35,9 @@ class FileArchive:
             for answer in page:
                 folder = _folder_name(answer, answer.name or people[answer.author].label, zone)
                 for number, question in enumerate(questions, 1):
-                    file = await row.get(FILES[answer.id, question])
+                    # An answer has the names of its files.
+                    is_uploaded = question in answer.values
+                    file = await row.get(FILES[answer.id, question]) if is_uploaded else None
                     if file is None:
                         continue
                     # Two files of one answer can have the same name.

@@ -464,7 +464,8 @@ class Forms:
     async def is_abandoned(self, access: Access[Edit]) -> bool:
         """Return whether this is a poll that was never posted, for example because of a crash."""
         form = access.form
-        if not form.audience or access.totals.answers:
+        # Searching a channel is slow. Whoever has voted or closed the poll has seen it there.
+        if not form.audience or access.totals.answers or form.is_closed:
             return False
         began = self._common.environment.now()
         if await self._audiences.shows_poll(form.audience, form.id):

@@ -171,7 +171,11 @@ def _is_valid(operation: Operation) -> bool:
 
 
 def extents_of(outlines: Iterable[model.SheetOutline]) -> tuple[Extent, ...]:
-    return tuple(Extent(x.id, x.name, x.rows, x.columns, x.cells) for x in outlines)
+    return tuple(Extent(x.id, x.name, x.rows, x.columns, x.cells, _is_bare(x)) for x in outlines)
+
+
+def _is_bare(sheet: model.SheetOutline) -> bool:
+    return sheet.is_plain and not any("set" in each.damaged_by for each in sheet.parts)
 
 
 def extents_after(extents: Iterable[Extent], operations: Iterable[Operation]) -> list[Extent]:

@@ -12,7 +12,7 @@ from attrs import frozen
 from msgspec.structs import replace
 
 from penncloud.services.files.sheets.changes import extents_after, extents_of, moves_cells
-from penncloud.services.files.sheets.rows import LogEntry
+from penncloud.services.files.sheets.rows import LogEntry, SheetHead
 from penncloud.services.files.sheets.table_rows import table_after
 from penncloud.services.sheets.model import (
     Cell,
@@ -35,6 +35,17 @@ class Outlines:
     position: int
     sheets: Sequence[SheetOutline]
     unsure: frozenset[int] = frozenset()
+
+    @staticmethod
+    def of_bare(head: SheetHead) -> Outlines | None:
+        """Return the outlines at the last save, if the sizes of the sheets tell all that a write needs."""
+        if not all(each.is_bare for each in head.extents):
+            return None
+        sheets = [
+            SheetOutline(x.id, x.name, x.rows, x.columns, x.cells, parts=[], is_plain=True)
+            for x in head.extents
+        ]
+        return Outlines(head.position, sheets)
 
     def after(self, entry: LogEntry) -> Outlines | None:
         """Return the outlines after the next entry of the log, or None if the file has to tell them."""

@@ -26,13 +26,17 @@ _APPENDED: Final = b'{"op":"appended","operations":%b}'  # see `model.Appended`
 
 
 class Extent(Stored, frozen=True):
-    """The size of a sheet. No value lies beyond `rows` and `columns`."""
+    """The size of a sheet. No value lies beyond `rows` and `columns`.
+
+    is_bare: when it was saved, it had no formula, no table, and no part that a new value could damage.
+    """
 
     id: int
     name: str
     rows: int = 0
     columns: int = 0
     cells: int = 0
+    is_bare: bool = False
 
 
 class SheetHead(Stored, frozen=True, omit_defaults=True):

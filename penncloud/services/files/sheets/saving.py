@@ -410,7 +410,10 @@ class Saver:
     async def _can_merge(self, base: bytes, content: bytes, new: SheetHead) -> bool:
         """Return whether the unsaved changes only set cells, in rows that are the same in both contents."""
         operations = [each for entry in self._log.unsaved for each in entry.decode()]
-        shapes = [[replace(x, cells=0) for x in each.extents] for each in (self._log.head, new)]
+        shapes = [
+            [replace(x, cells=0, is_bare=False) for x in each.extents]
+            for each in (self._log.head, new)
+        ]
         only_fills = all(isinstance(x, SetCells | ExtendTable | ExtendRanges) for x in operations)
         if shapes[0] != shapes[1] or not only_fills:
             return False

@@ -177,13 +177,17 @@ class Sheets:
             if known.saved_position != log.head.position and has_better:
                 outlines = None
         if outlines is None:
-            sheets = await self._workbooks.outlines(tree, file, log.head.format)
-            outlines = await self._follow(log, Outlines(log.head.position, sheets))
+            outlines = await self._follow(log, await self._saved_outlines(log, tree, file))
         if outlines:
             known = _KnownOutlines(outlines, log.tip.key, log.head.position)
             size_bytes = len(msgspec.json.encode(outlines.sheets))
             self._outlines.put(document.id, known, size_bytes=size_bytes)
         return log, outlines
+
+    async def _saved_outlines(self, log: Log, tree: Tree[Read], file: Entry) -> Outlines:
+        return Outlines.of_bare(log.head) or Outlines(
+            log.head.position, await self._workbooks.outlines(tree, file, log.head.format)
+        )
 
     async def _continue(self, log: Log, known: _KnownOutlines) -> Outlines | None:
         later = log.since(known.outlines.position)
@@ -203,11 +207,9 @@ class Sheets:
         await self.save(document.id)
         log, tree, file = await self.current(document)
         if log.is_saved:
-            sheets = await self._workbooks.outlines(tree, file, log.head.format)
-        else:
-            log, result = await self.workbook(document)
-            sheets = result.sheets
-        return log, Outlines(log.position, sheets)
+            return log, await self._saved_outlines(log, tree, file)
+        log, result = await self.workbook(document)
+        return log, Outlines(log.position, result.sheets)
 
     async def readings(self, document: Document[Read]) -> list[Reading]:
         """Return the readings of a CSV file, or [] if it is Unicode or cannot be opened."""

@@ -4,7 +4,12 @@ from random import Random
 
 from twisted.internet.defer import succeed
 
+from penncloud.services.base.rights import Edit
+from penncloud.services.files.documents.access import User
+from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.sheets import cells as script_cells
+from penncloud.services.files.sheets.cells import Cells, Place
+from penncloud.services.files.sheets.service import Sheets
 from penncloud.services.files.tree.entries import Item
 from penncloud.services.sheets import references
 from penncloud.services.sheets.xlsx.book import Book
@@ -83,6 +88,16 @@ class CostTests(ScriptCase):
         self.assertEqual((len(written), self.children), (5, []), name)
         self.run_jobs_after(11)
         self.assertEqual(self.children, ["apply"], name)
+
+    def test_another_frontend_appends_to_a_sheet_without_formulas_without_reading_it(self):
+        self.put(with_cells(), "b.xlsx")
+        self.begin("b.xlsx")
+        self.append("next", 2, name="b.xlsx")
+        other = Sheets(self.cloud.documents, self.sheets.spreadsheets)
+        address = Address("ann", self.entry("b.xlsx").id)
+        document = self.do(other.open_file(User("ann"), address)).require(Edit)
+        written = self.do(Cells(other, document).write(Place.parse(""), [[3]], appends=True))
+        self.assertEqual((written, self.children), ("Sheet1!A6", []))
 
     def test_a_write_reads_no_more_when_many_wait(self):
         def cells_read():
