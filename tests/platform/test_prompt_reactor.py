@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import select
 import socket
+import threading
 from collections.abc import Callable
 from typing import Any
 
@@ -194,6 +196,44 @@ class PromptReactorTests(SynchronousTestCase):
         cancelled.cancel()
         postponed.reset(3)
         self.assertEqual(self.reactor.timeout(), 3)
+
+    def test_thread_does_not_signal_a_busy_reactor(self) -> None:
+        def start_thread() -> None:
+            thread = threading.Thread(target=self.reactor.callFromThread, args=[self.reactor.stop])
+            thread.start()
+            thread.join()
+            signalled.extend(select.select([self.reactor.waker], [], [], 0)[0])
+
+        signalled: list[object] = []
+        self.reactor.callLater(0, start_thread)
+        self.run_reactor()
+        self.assertEqual(signalled, [])
+
+    def test_no_call_of_a_thread_is_missed(self) -> None:
+        """The calls arrive before, during and after a poll. A missed one would wait for the time limit."""
+
+        def call_repeatedly() -> None:
+            for _ in range(2000):
+                self.reactor.callFromThread(handled.release)
+                handled.acquire()
+            self.reactor.callFromThread(self.reactor.stop)
+
+        handled = threading.Semaphore(0)
+        self.reactor.callWhenRunning(threading.Thread(target=call_repeatedly, daemon=True).start)
+        self.run_reactor()
+
+    def test_call_before_poll_follows_the_output_of_the_turn(self) -> None:
+        transport, theirs = self.pair(Protocol())
+        received: list[bytes] = []
+
+        def turn() -> None:
+            self.reactor.call_before_poll(lambda: received.append(theirs.recv(100)))
+            transport.write(b"entries")
+
+        self.reactor.callLater(0, turn)
+        self.reactor.iterate(0)
+        self.reactor.iterate(0)
+        self.assertEqual(received, [b"entries"])
 
     def test_endless_producer_does_not_block_others(self) -> None:
         endless = _EndlessProducer()

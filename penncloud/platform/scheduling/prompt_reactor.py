@@ -17,6 +17,10 @@ With Twisted's reactor, a read in the cluster of `bench.kv` takes the storage se
 time with one client, and 1.6 times with 64. Without our `doPoll` alone it takes 1.2 times, and without
 `send_small` 1.1 times.
 
+A thread and the reactor share the interpreter's lock, so they should meet only when the reactor polls. The
+reactor wakes a thread there (`call_before_poll`), and a thread signals the reactor only while it waits there.
+That saves a tenth of the CPU time of a replicated write in `bench.kv`.
+
 Twisted's own reactor tests pass with it (see `tests/platform`).
 """
 
@@ -24,6 +28,7 @@ from __future__ import annotations
 
 import errno
 import sys
+from collections.abc import Callable
 from select import EPOLLIN, EPOLLOUT
 from typing import Any, Final
 
@@ -50,7 +55,21 @@ class PromptReactor(EPollState, PromptTimers, EPollReactor):
         self._writing: Any = None
         # The last poll found no event.
         self.is_idle = True
+        self._before_poll: list[Callable[[], None]] = []
+        self._is_polling = False
+        # `wakeUp` was called since the last `runUntilCurrent` began.
+        self._is_woken = False
         super().__init__()
+
+    def call_before_poll(self, function: Callable[[], None]) -> None:
+        """Call `function` when the output of this turn has been sent. It must not use the reactor."""
+        self._before_poll.append(function)
+
+    def wakeUp(self) -> None:
+        # `_poll` uses the two flags in the opposite order, so at least one side sees the other.
+        self._is_woken = True
+        if self._is_polling:
+            super().wakeUp()
 
     def addWriter(self, writer: Any) -> None:
         # A connecting socket becomes writable when it is connected, so it has to wait for epoll.
@@ -81,6 +100,7 @@ class PromptReactor(EPollState, PromptTimers, EPollReactor):
         return [*super().getWriters(), *self._current, *self._pending]
 
     def runUntilCurrent(self) -> None:
+        self._is_woken = False
         super().runUntilCurrent()
         if self._pending:
             self._write_pending()
@@ -90,12 +110,12 @@ class PromptReactor(EPollState, PromptTimers, EPollReactor):
 
     def doPoll(self, timeout: float | None) -> None:
         try:
-            events = self.poller.poll(-1 if timeout is None else timeout, len(self.selectables))
+            events = self._poll(-1 if timeout is None else timeout)
         except OSError as error:
             if error.errno == errno.EINTR:
                 return
             raise
-        self.is_idle = not events
+        self.is_idle = not (events or self._is_woken)
         selectables = self.selectables
         contexts = context.theContextTracker.currentContext().contexts
         contexts.append({})
@@ -116,6 +136,15 @@ class PromptReactor(EPollState, PromptTimers, EPollReactor):
             self._write_pending()
 
     doIteration = doPoll
+
+    def _poll(self, timeout: float) -> Any:
+        while self._before_poll:
+            self._before_poll.pop()()
+        self._is_polling = True
+        try:
+            return self.poller.poll(0 if self._is_woken else timeout, len(self.selectables))
+        finally:
+            self._is_polling = False
 
     def _handle_event(self, connection: Any, fd: int, event: int) -> None:
         try:
