@@ -33,7 +33,7 @@ class MeteredTable(MemoryTable):
         """A stamp counts as a cell."""
         self.requests.append(Request("stamps", b" ".join(rows)))
         self.cells_read += len(rows)
-        return [self.versions.get(row, 0) for row in rows]
+        return [1 + self.versions.get(row, 0) for row in rows]  # 0 would mean "unknown".
 
     def _next_version(self, row: bytes) -> int:
         return self.versions.get(row, 0) + 1
