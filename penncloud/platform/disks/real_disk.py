@@ -7,6 +7,9 @@ buffered, so group commit needs no timer.
 The thread has two queues. Logs, small files and directories have priority over `background` files
 and over preallocation, which is done in small pieces, so a log waits for at most one of them.
 
+For a small append to a log, the thread is woken when the reactor has sent the output of its turn. Otherwise
+it would interrupt the reactor, only to wait for the interpreter's lock. See `prompt_reactor`.
+
 `read_in_thread` has a few threads of its own.
 
 Preallocated space is filled with zeros, because an fdatasync of blocks that were written before
@@ -40,6 +43,8 @@ _Work = Callable[[], Callable[[], None] | None]
 
 # Buffered data that is written before the next sync.
 _WRITE_BYTES: Final = 1024 * 1024
+# Larger writes start at once, so that they overlap with the reactor's work.
+_SMALL_BYTES: Final = 64 * 1024
 # Larger writes are passed to the device in parts of this size.
 _WRITEBACK_BYTES: Final = 2 * 1024 * 1024
 # Size of one step of preallocation.
@@ -160,7 +165,8 @@ class _RealAppendFile:
             if self._queued:
                 return
             self._queued = True
-        self._disk.enqueue(self._flush, self.background)
+        is_small = not self.background and self._buffered_bytes < _SMALL_BYTES
+        self._disk.enqueue(self._flush, self.background, after_turn=is_small)
 
     def preallocate(self, size: int) -> None:
         self._fill_to = size
@@ -318,6 +324,8 @@ class RealDisk:
         self._urgent: deque[_Work] = deque()
         self._background: deque[_Work] = deque()
         self._reactor = reactor
+        # Only `PromptReactor` has this method.
+        self._after_turn = getattr(reactor, "call_before_poll", lambda function: function())
         self._thread: threading.Thread | None = None
         self._readers = ThreadPoolExecutor(_READING_THREADS, "disk-read")
         self._stopping = False
@@ -334,9 +342,12 @@ class RealDisk:
     def has_thread(self) -> bool:
         return self._thread is not None and not self._stopping
 
-    def enqueue(self, work: _Work, background: bool) -> None:
+    def enqueue(self, work: _Work, background: bool, *, after_turn: bool = False) -> None:
         (self._background if background else self._urgent).append(work)
-        self._available.put(None)
+        if after_turn:
+            self._after_turn(lambda: self._available.put(None))
+        else:
+            self._available.put(None)
         if self._thread is None:
             self._thread = threading.Thread(target=self._run, name="disk", daemon=True)
             self._thread.start()
