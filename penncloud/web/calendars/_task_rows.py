@@ -30,6 +30,7 @@ PRIORITIES: Final = {
 _ROW_BYTES: Final = 2000
 # Of one day, and of the overdue ones. More would push the hours of the grid out of sight.
 _MOST_ALL_DAY: Final = 4
+_MORE_URL: Final = "/tasks"
 _LENGTH_IN_GRID: Final = timedelta(minutes=30)
 
 
@@ -193,15 +194,17 @@ def tasks_for_grid(rows: Sequence[TaskRow], today: date) -> list[dict[str, Any]]
     """Convert sorted tasks to the grid's event format. Overdue tasks are placed on today."""
     entries, by_day = [], dict[date, list[dict[str, Any]]]()
     for row in rows:
-        is_overdue = row.day < today
-        entry = _entry(row, row.due if row.due and not is_overdue else today, is_overdue=is_overdue)
-        same = by_day.setdefault(date.min if is_overdue else row.day, []) if entry["allDay"] else []
+        day = row.day
+        is_overdue = day < today
+        due = row.due if row.due and not is_overdue else today
+        is_timed = isinstance(due, datetime)
+        same = [] if is_timed else by_day.setdefault(date.min if is_overdue else day, [])
         if len(same) < _MOST_ALL_DAY:
-            same.append(entry)
-            entries.append(entry)
-        else:
+            same.append(_entry(row, due, is_overdue=is_overdue))
+            entries.append(same[-1])
+        elif same[-1]["url"] != _MORE_URL:
             title = tr("More overdue tasks") if is_overdue else tr("More tasks")
-            same[-1].update(title=translate(title), url="/tasks", canReschedule=False)
+            same[-1].update(title=translate(title), url=_MORE_URL, canReschedule=False)
     return entries
 
 
