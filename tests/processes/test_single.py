@@ -11,6 +11,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.cli.demo.samples import PASSWORD
 from penncloud.deploy.agents.processes import find_orphans
 from penncloud.deploy.data_directory.exchange import begin_exchange, temporary_layout
+from penncloud.services.health.reports import parse_metrics
 from tests.processes.cluster import CommandFailed, RunningCluster, program_environment
 from tests.processes.user import User
 from tests.tiers import second_tier
@@ -55,6 +56,25 @@ class SingleTests(SynchronousTestCase):
         cluster.start()
         self.assertEqual({server.pid for server in cluster.document.servers}, {cluster.pid("lb-1")})
         self.assertEqual(cluster.penncloud("kv", "get", "row", "col").stdout, b"value")
+
+    def test_small_upload_takes_one_write_and_survives_kill(self) -> None:
+        cluster = self.create_cluster("--set=http.workers=0")
+        lena = User(cluster.url, "lena", timeout_s=PATIENCE_S)
+        lena.sign_up(PASSWORD)
+        url = f"https://127.0.0.1:{cluster.document.storage[0].metrics_port}/metrics"
+
+        def writes() -> float:
+            with urlopen(url, timeout=PATIENCE_S, context=cluster.tls_context()) as page:
+                metrics = parse_metrics(page.read().decode())
+            return metrics['penncloud_storage_requests_total{kind="mutate"}']
+
+        files, before = {f"{n}.zip": os.urandom(5000 * n) for n in range(1, 61)}, writes()
+        for name, content in files.items():
+            lena.upload(name, content)
+        self.assertLess(writes() - before, 2 * len(files))  # Jobs write, too.
+        cluster.kill_all()
+        cluster.start()
+        self.assertEqual({name: lena.download(name) for name in files}, files)
 
     def test_start_completes_the_exchange_of_a_rollback(self) -> None:
         cluster = self.create_cluster()
