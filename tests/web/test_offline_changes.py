@@ -14,6 +14,7 @@ from penncloud.store.table import BACKUP_ROW
 from penncloud.store.wire.limits import MAX_STAMP_ROWS
 from penncloud.web.chat import _offline as chat_copies
 from penncloud.web.mail._offline import KEPT_DAYS, MailCopies
+from tests.harness.costs import count_reads
 from tests.tiers import second_tier
 from tests.web.api.case import DAY_S
 from tests.web.offline_case import ID, OfflineCase
@@ -137,6 +138,19 @@ class ChangesTests(OfflineCase):
             self.assertEqual(re.findall("<summary><bdi>([^<]*)", page), names)
             lists = re.findall('data-replaced="([^"]*)"', page)
             self.assertEqual([len(json.loads(html.unescape(x))) for x in lists], replaced)
+
+    async def test_directory_is_read_once_for_all_devices_until_it_changes(self):
+        async def names():
+            page = (await self.browser.get("/offline/items/contacts?key=people")).text
+            return re.findall("<summary><bdi>([^<]*)", page)
+
+        reads = count_reads(self.cloud.table, b"")
+        before = await names()
+        first_cells = reads.pop("cells")
+        self.assertEqual(await names(), before)
+        self.assertLessEqual(reads["cells"], first_cells - 2 * len(before))
+        await self.cloud.accounts.create_without_password("zoe")
+        self.assertEqual(await names(), [*before, "zoe"])
 
 
 class ConversationTests(OfflineCase):

@@ -8,9 +8,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
+from markupsafe import Markup
+
+from penncloud.platform.cache import Cache
+from penncloud.platform.i18n import Locale, reader_locale
 from penncloud.platform.scheduling.long_work import chunks, paced
+from penncloud.services.base.concurrency import KeyedLock
 from penncloud.services.base.rights import Read
 from penncloud.services.collections.collections import Changes, UnknownToken
 from penncloud.services.contacts.books import AddressBook
@@ -19,7 +24,7 @@ from penncloud.services.contacts.finding import find_contacts
 from penncloud.services.contacts.vcard import read_card
 from penncloud.web.contacts._cards import phone_url
 from penncloud.web.contacts._form import birthday_text, shown_label
-from penncloud.web.core.context import Pages
+from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.offline import OfflineItem
 from penncloud.web.core.request import WebRequest
 
@@ -28,9 +33,20 @@ MAX_IN_BOOK: Final = 2000
 _MAX_CHANGES: Final = 200
 _CARDS_AT_ONCE: Final = 20
 _MAX_BOOK_CHARS: Final = 5_000_000
+_DIRECTORIES_BYTES: Final = 8 * 1024 * 1024
+
+
+class _WholeBook(NamedTuple):
+    rows: str
+    is_cut: bool
 
 
 class ContactCopies(Pages):
+    def __init__(self, context: WebContext) -> None:
+        super().__init__(context)
+        self._directories: Cache[Locale, _WholeBook] = Cache("offline_people", _DIRECTORIES_BYTES)
+        self._rendering = KeyedLock(context.environment.reactor)
+
     async def items(self, request: WebRequest) -> list[OfflineItem]:
         books = await self._books(request)
         titles = [(each.key, each.title) for each in books]
@@ -54,14 +70,28 @@ class ContactCopies(Pages):
             names = [each.name for each in changes.entries]
             rows = await self._rows(book, await _positions(book, names))
             return page(list(rows.values()), changes.token, replaced=names)
+        whole = await (self._directory(book) if book.people else self._whole(book))
+        return page([whole.rows], book.collection.token, is_cut=whole.is_cut)
+
+    async def _whole(self, book: AddressBook[Read]) -> _WholeBook:
         listing = await find_contacts([book], "", MAX_IN_BOOK)
         positions = {x.name: x.name if book.people else x.position for x in listing.contacts}
         rows = await self._rows(book, positions)
-        return page(
-            [rows[name] for name in positions if name in rows],
-            book.collection.token,
+        return _WholeBook(
+            Markup().join(rows[name] for name in positions if name in rows),
             is_cut=bool(listing.next) or len(rows) < len(positions),
         )
+
+    async def _directory(self, book: AddressBook[Read]) -> _WholeBook:
+        """Render the book of the cloud's people, once for all devices with the same locale."""
+        locale = reader_locale.get()
+        version = book.collection.token, self._cloud.renamed.version
+        async with self._rendering.hold():
+            whole = self._directories.get(locale, version)
+            if whole is None:
+                whole = await self._whole(book)
+                self._directories.put(locale, whole, version, size_bytes=whole.rows.__sizeof__())
+        return whole
 
     async def _rows(self, book: AddressBook[Read], positions: Mapping[str, str]) -> dict[str, str]:
         """Render contacts. `positions` has the sort key of each, by its name."""
