@@ -14,15 +14,18 @@ from twisted.names import dns
 def name_server(records: Sequence[dns.RRHeader] = (), port: int = 0) -> Iterator[int]:
     """Yield the port of a DNS server that knows only `records`, so that lookups stay on this machine.
 
-    An SOA record among them accompanies each empty answer, which can then be cached (RFC 2308, 5).
+    Records can be appended while it runs. An SOA record among the first ones accompanies each empty answer,
+    which can then be cached (RFC 2308, 5).
     """
     by_name: dict[dns.Name, list[dns.RRHeader]] = {}
-    for record in records:
-        by_name.setdefault(record.name, []).append(record)
     authority = [each for each in records if each.type == dns.SOA]
 
     def serve() -> None:
+        known = 0
         while (query := server.recvfrom(4096))[0]:
+            for record in records[known:]:
+                by_name.setdefault(record.name, []).append(record)
+                known += 1
             message = dns.Message()
             message.fromStr(query[0])
             question = message.queries[0]
