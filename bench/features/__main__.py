@@ -15,6 +15,7 @@ from __future__ import annotations
 import argparse
 import re
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 
 from tqdm import tqdm
@@ -22,7 +23,7 @@ from tqdm import tqdm
 from bench.features import cases, report, sizes
 from bench.features.completeness import gaps
 from bench.features.growers import DIMENSIONS
-from bench.features.measuring import Bench
+from bench.features.measuring import Bench, Result
 
 
 def _arguments() -> argparse.Namespace:
@@ -42,6 +43,21 @@ def _arguments() -> argparse.Namespace:
     return parser.parse_args()
 
 
+def _measure(bench: Bench, chosen: Sequence[cases.Case], processes: int) -> list[Result]:
+    """Measure all cases, and once more those of which only the time has grown."""
+    measured = bench.results(chosen, processes)
+    results = list(tqdm(measured, total=len(chosen), disable=None, leave=False))
+    doubtful = [
+        index
+        for index, each in enumerate(results)
+        if any(growth.is_doubtful for growth in report.growths(each))
+    ]
+    repeated = bench.results([chosen[index] for index in doubtful], processes)
+    for index, again in zip(doubtful, repeated, strict=True):
+        results[index] = results[index].with_faster(again)
+    return results
+
+
 def main() -> int:
     arguments = _arguments()
     everything = cases.everything()
@@ -55,8 +71,7 @@ def main() -> int:
     if missing := list(gaps(worlds[sizes.USUAL], everything)):
         raise SystemExit("\n".join(missing))
     bench = Bench(worlds, arguments.samples, is_detailed=arguments.show)
-    measured = bench.results(chosen, arguments.processes)
-    results = list(tqdm(measured, total=len(chosen), disable=None, leave=False))
+    results = _measure(bench, chosen, arguments.processes)
     if arguments.show:
         for each in results:
             report.print_details(each)

@@ -24,6 +24,7 @@ _OF_GROUP = {files.TEAM, mail.SHARED, chat.GROUP, calendars.GROUP, forms.GROUP, 
 # The reader reaches them through a share with the group.
 _SHARED_WITH_GROUP = {files.SHARED, calendars.SHARED}
 
+_SAFE_VERBS = "GET ", "HEAD ", "PROPFIND ", "REPORT ", "SEARCH ", "NOTIFICATION "
 _HOME = "/remote.php/dav/files/$me/"
 _ETAG = "<propfind><prop><getetag/></prop></propfind>"
 _POST = "From: $me@penncloud\r\nTo: gazette@penncloud\r\nSubject: News\r\n\r\nHello"
@@ -64,8 +65,9 @@ class Case:
         return not self.row.may
 
     @property
-    def is_repeatable(self) -> bool:
-        return not (self.row.then or self.row.request.startswith("JOB "))
+    def is_safe(self) -> bool:
+        """Whether it can be repeated even if it writes, for example to mark something as read."""
+        return self.row.request.startswith(_SAFE_VERBS) and not self.row.then
 
     @property
     def name(self) -> str:

@@ -12,11 +12,13 @@ import multiprocessing
 import pkgutil
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import nullcontext
 from functools import partial
 from importlib import import_module
+from operator import attrgetter
 from pathlib import Path
 
-from attrs import field, frozen
+from attrs import evolve, field, frozen
 
 import penncloud.services
 import penncloud.web
@@ -31,12 +33,11 @@ from tests.rights.servers import Servers
 from tests.rights.world import World
 
 # A request that writes is measured `once`, with its `jobs`. One that only reads is measured in the others.
-STATES = ONCE, JOBS, REPEATED, CHANGED = "once", "jobs", "repeated", "changed"
+ONCE, JOBS, REPEATED, CHANGED = "once", "jobs", "repeated", "changed"
 # One sample is enough for slow work.
-_SLOW_MS = 30
+_SLOW_MS = 50
+NOISE_MS = 2.5  # Smaller differences mean nothing.
 _LONGEST_CASE_S = 900  # A pool does not notice that a process has died.
-
-_Samples = Iterator[tuple[str, Cost]]  # with their states
 
 
 @frozen
@@ -44,6 +45,14 @@ class Result:
     name: str
     costs: Mapping[str, Mapping[str, Cost]] = field(factory=dict)  # by size and state
     failures: Mapping[str, str] = field(factory=dict)  # by size
+
+    def with_faster(self, other: Result) -> Result:
+        """Return it with those costs of another measurement that have a shorter time."""
+        costs = {size: dict(each) for size, each in self.costs.items()}
+        for size, by_state in costs.items():
+            for state, cost in other.costs.get(size, {}).items():
+                by_state[state] = min(cost, by_state.get(state, cost), key=attrgetter("ms"))
+        return evolve(self, costs=costs)
 
 
 class Bench:
@@ -55,83 +64,99 @@ class Bench:
         self._worlds = {size: [_start(x) for _ in range(samples)] for size, x in worlds.items()}
 
     def results(self, cases: Sequence[Case], processes: int) -> Iterator[Result]:
-        global _task  # noqa: PLW0603 - a forked process inherits it, so nothing is pickled
-        _task = lambda index: self._measure(cases[index])  # noqa: E731
         gc.collect()
         gc.freeze()
         forks = multiprocessing.get_context("fork")
-        with among_sample_files(), forks.Pool(processes, gc.disable, maxtasksperchild=1) as pool:
-            results = pool.imap(_run_task, range(len(cases)))
+        with forks.Pool(processes, _adopt, (self, cases), maxtasksperchild=1) as pool:
+            results = pool.imap(_measure_adopted, range(len(cases)))
             yield from (results.next(_LONGEST_CASE_S) for _ in cases)
 
-    def _measure(self, case: Case) -> Result:
-        costs, failures = {}, {}
+    def measure(self, case: Case) -> Result:
+        """This uses up the servers."""
+        costs: dict[str, dict[str, Cost]] = {}
+        failures = {}
         for size, worlds in self._worlds.items():
             try:
                 if size == USUAL:
-                    take_samples = self._choose_samples(case)
-                costs[size] = _by_state(take_samples(case, worlds))
+                    writes = self._try(case)
+                trial = _Trial(case, costs.get(USUAL, {}), self._samples, self._is_detailed)
+                if writes:
+                    trial.write(worlds[1:] if case.is_safe else worlds)
+                if case.is_safe or not writes:
+                    trial.read(worlds[0])
+                costs[size] = trial.costs()
             except (Exception, SystemExit) as error:  # noqa: BLE001 - one row must not end the run
                 failures[size] = f"{type(error).__name__}: {error}"[:300]
-                worlds[0].servers.table.roll_back()
                 if size == USUAL:
                     break
         return Result(case.name, costs, failures)
 
-    def _choose_samples(self, case: Case) -> Callable[[Case, Sequence[World]], _Samples]:
-        """Try the case, to see whether it can be repeated, and undo it."""
-        table = self._first.servers.table
-        actions.prepare(self._first, case)()
-        kinds = {row.partition(b"/")[0] for row, _, _ in table.written}
-        run_caused(self._first.servers, 0)
-        table.roll_back()
-        if kinds - {b"jobs"} or not case.is_repeatable:
-            return self._write
-        return self._read_with_jobs if kinds else self._read
+    def _try(self, case: Case) -> bool:
+        """Carry out a case, and undo it. Return whether it has written."""
+        servers = self._first.servers
+        send = actions.prepare(self._first, case)
+        before = len(servers.table.written)
+        send()
+        writes = len(servers.table.written) > before
+        run_caused(servers, before)
+        servers.table.roll_back()
+        return writes or bool(case.row.then)
 
-    def _read_with_jobs(self, case: Case, worlds: Sequence[World]) -> _Samples:
-        yield from self._write(case, worlds[1:])
-        yield from self._read(case, worlds)
 
-    def _write(self, case: Case, worlds: Sequence[World]) -> _Samples:
+class _Trial:
+    """Takes the samples of a case at one size. One is enough if it is no slower than at the usual size."""
+
+    def __init__(
+        self, case: Case, usual: Mapping[str, Cost], samples: int, is_detailed: bool
+    ) -> None:
+        self._case, self._usual, self._count = case, usual, samples
+        self._is_detailed = is_detailed
+        self._samples: dict[str, list[Cost]] = defaultdict(list)
+
+    def write(self, worlds: Sequence[World]) -> None:
         for world in worlds:
             table = world.servers.table
-            send = actions.prepare(world, case)
-            first_write = len(table.written)
-            request = self._cost(world, send)
-            jobs = self._cost(world, partial(run_caused, world.servers, first_write))
+            send = actions.prepare(world, self._case)
+            jobs = partial(run_caused, world.servers, len(table.written))
+            is_enough = [self._take(ONCE, world, send), self._take(JOBS, world, jobs)]
             table.roll_back()
-            yield ONCE, request
-            if jobs.writes:
-                yield JOBS, jobs
-            if request.ms + jobs.ms > _SLOW_MS:
+            if all(is_enough):
                 return
 
-    def _read(self, case: Case, worlds: Sequence[World]) -> _Samples:
-        world = worlds[0]
-        actions.prepare(world, case)()
+    def read(self, world: World) -> None:
+        actions.prepare(world, self._case)()
         for state in (REPEATED, CHANGED):
-            for _ in range(self._samples):
+            for _ in range(self._count):
                 if state == CHANGED:
-                    actions.change(world, case)
-                cost = self._cost(world, actions.prepare(world, case))
-                yield state, cost
-                if cost.ms > _SLOW_MS:
+                    actions.change(world, self._case)
+                if self._take(state, world, actions.prepare(world, self._case)):
                     break
 
-    def _cost(self, world: World, work: Callable[[], int]) -> Cost:
-        return cost_of(work, world.servers.table, is_detailed=self._is_detailed)
+    def costs(self) -> dict[str, Cost]:
+        costs = {state: typical(samples) for state, samples in self._samples.items()}
+        return {state: cost for state, cost in costs.items() if state != JOBS or cost.writes}
+
+    def _take(self, state: str, world: World, work: Callable[[], int]) -> bool:
+        """Take a sample, and return whether no further one is needed."""
+        cost = cost_of(work, world.servers.table, is_detailed=self._is_detailed)
+        self._samples[state].append(cost)
+        if cost.ms > _SLOW_MS or (state == JOBS and not cost.writes):
+            return True
+        return state in self._usual and cost.ms < self._usual[state].ms + NOISE_MS
 
 
-def _run_task(index: int) -> Result:
-    return _task(index)
+def _adopt(bench: Bench, cases: Sequence[Case]) -> None:
+    """Begin a forked process. It inherits these arguments, while those of a task are pickled."""
+    global _adopted
+    _adopted = bench, cases
+    gc.disable()
 
 
-def _by_state(samples: _Samples) -> dict[str, Cost]:
-    by_state = defaultdict(list)
-    for state, cost in samples:
-        by_state[state].append(cost)
-    return {state: typical(costs) for state, costs in by_state.items()}
+def _measure_adopted(index: int) -> Result:
+    bench, cases = _adopted
+    is_command = cases[index].row.request.startswith("COMMAND ")
+    with among_sample_files() if is_command else nullcontext():
+        return bench.measure(cases[index])
 
 
 def _start(original: World) -> World:

@@ -8,13 +8,13 @@ from operator import attrgetter
 from attrs import frozen
 
 from bench.features.costs import Cost
-from bench.features.measuring import JOBS, Result
+from bench.features.measuring import JOBS, NOISE_MS, Result
 from bench.features.sizes import USUAL
 
 ALLOWED = 1.5
 _NOISE = 1.25  # Work that follows its output is not marked for a slow moment.
 # Smaller differences are noise, or the odd further segment of an index.
-_FLOORS = {"ms": 1.5, "reads": 4, "cells": 60, "writes": 4}
+_FLOORS = {"ms": NOISE_MS, "reads": 4, "cells": 60, "writes": 4}
 _HEADINGS = "ms", "reads", "cells", "writes", "output"
 _SHOWN_CALLS = 25
 
@@ -45,6 +45,11 @@ class Growth:
     @property
     def is_marked(self) -> bool:
         return self.factor > max(ALLOWED, _NOISE * self._factor("output"))
+
+    @property
+    def is_doubtful(self) -> bool:
+        """Whether it is marked although no count has grown. A busy machine can cause that."""
+        return self.is_marked and max(map(self._factor, _FLOORS.keys() - {"ms"})) <= ALLOWED
 
     @property
     def rank(self) -> tuple[bool, float]:

@@ -16,7 +16,16 @@ from bench.features.growers import GROWERS, Grower, Site
 from bench.features.metered_table import MeteredTable
 from penncloud.services.base.declarations import convert_old_data
 from penncloud.services.base.migrations import DataVersion
-from tests.rights.rows import FEATURES, THINGS, calendars, chat, documents, files, mail
+from tests.rights.rows import (
+    FEATURES,
+    THINGS,
+    calendars,
+    chat,
+    document_history,
+    documents,
+    files,
+    mail,
+)
 from tests.rights.servers import Servers
 from tests.rights.table import ADMIN, MANAGER, OWNER, READER, Thing
 from tests.rights.world import World
@@ -69,7 +78,9 @@ def _larger(world: World, dimension: str, seed: int) -> World:
 
 def use(world: World) -> None:
     """Open what people open every day."""
+    world.use_tokens()
     for user in (OWNER, MANAGER, READER):
+        world.send(user, "OPTIONS /dav")
         for page in _PAGES:
             world.send(user, f"GET /{page}")
     world.send(ADMIN, "GET /admin/users")
@@ -95,6 +106,7 @@ def _grow(original: World, seed: int, numbers: dict[Grower, range]) -> World:
     use(world)  # The first use may create an index.
     for thing in (files.OWN, files.SHARED, files.TEAM):
         world.define(thing, sheet_key=world.make(thing, documents.WORKBOOK).json["tip"]["key"])
+        document_history.find_segment(world, thing)
     world.settle()
     world.take_present()
     world.present = evolve(world.present, time_s=world.present.time_s + servers.clock_error_s)

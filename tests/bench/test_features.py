@@ -48,6 +48,14 @@ class MarkTests(SynchronousTestCase):
         self.assertFalse(self.is_marked(ms=20, cells=1000, output=5000))
         self.assertTrue(self.is_marked(ms=40, cells=1000, output=5000))
 
+    def test_a_slow_moment_is_measured_again(self):
+        def result(**large):
+            return Result("row", {USUAL: {JOBS: COST}, "items": {JOBS: evolve(COST, **large)}})
+
+        self.assertTrue(report.worst([result(ms=9)])[0].is_doubtful)
+        self.assertFalse(report.worst([result(ms=9, reads=50)])[0].is_doubtful)
+        self.assertFalse(report.worst([result(ms=9).with_faster(result(ms=5))])[0].is_marked)
+
     def test_a_cache_does_not_hide_a_scan(self):
         usual = {REPEATED: COST, CHANGED: COST, JOBS: COST}
         large = usual | {CHANGED: evolve(COST, ms=40), JOBS: evolve(COST, ms=8)}

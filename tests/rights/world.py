@@ -231,6 +231,10 @@ class World:
         for login in (x for x in self._logins.values() if x.user not in (*ended, self.guest)):
             _browse(self.servers, login, f"POST /account/two-factor/password password={PASSWORD}")
             _require(self.servers, login, "OPTIONS /dav")
+        self.use_tokens()
+
+    def use_tokens(self) -> None:
+        """A server logs the first use of a token that it sees."""
         for token in (*self._tokens.values(), *(each.token for each in self._logins.values())):
             begin(self.servers, Login(token=token), "GET /api/v1/account").finish()
 

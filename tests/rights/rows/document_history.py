@@ -11,8 +11,12 @@ def build(world):
     for thing in _FOLDERS:
         page = world.make(thing, "GET /file/edit?id=$address")
         world.define(thing, history_of=page.find('data-document="(.+?)"'))
-        states = world.make(thing, f"GET {_HISTORY}")
-        world.define(thing, segment=states.find('data-segment="(.+?)"'))
+        find_segment(world, thing)
+
+
+def find_segment(world, thing):
+    states = world.make(thing, f"GET {_HISTORY}")
+    world.define(thing, segment=states.find('data-segment="(.+?)"'))
 
 
 ROWS = [
