@@ -2,13 +2,15 @@
 
 from twisted.internet.defer import Deferred
 
+from penncloud.services.base.migrations import DataVersion
 from penncloud.services.base.records import RowCache
-from penncloud.services.files.home.places import FEW_MOUNTS
-from penncloud.services.files.tree.cells import entry_column
+from penncloud.services.files.home.searches import find_id_prefix
+from penncloud.services.files.tree.cells import FEW_MOUNTS, MOUNTS, entry_column
 from penncloud.services.files.tree.entries import ROOT, Item, NoSuchEntry
 from penncloud.services.files.tree.paths import UPLOAD
 from penncloud.store.table import DeleteCell, InvalidRequest
 from tests.harness.clouds import cloud_on
+from tests.harness.costs import count_reads
 from tests.harness.memory_table import SCANS, WRITES
 from tests.services.files.case import ROW, FilesCase
 
@@ -96,6 +98,34 @@ class ManyOwnersEtagTests(RootEtagTests):
             self.run_now(self.cloud.accounts.create(name := f"aa{number}", "a good password"))
             folder = self.run_now(self.world.files.home(name).create_folder(ROOT, name))
             self.run_now(self.world.files.shares(name).share(folder, "bob", can_edit=False))
+
+    def test_own_upload_does_not_read_the_mounts_again(self):
+        def cells():
+            self.etag()
+            self.run_now(self.bob.create_file(ROOT, "f", b"", overwrite=True))
+            reads = count_reads(self.world.table, b"")
+            self.run_now(self.bob.root())
+            return reads["cells"]
+
+        few = cells()
+        self.share(30)
+        self.assertEqual(cells(), few)
+
+    def test_mounts_of_the_previous_release_are_seen(self):
+        latest = self.cloud.migrations.latest
+        self.run_now(self.cloud.migrations.advance(DataVersion(*[latest - 1] * 3)))
+        etags = {self.etag() for _ in range(3)}
+        self.run_now(self.bob.own.writable_row().delete(MOUNTS[self.shared[0].id]))
+        self.assertNotIn(self.etag(), etags)
+        sharers = self.run_now(self.bob.places.sharers())
+        self.assertNotIn(self.shared[0].id, [x for each in sharers for x in each.ids])
+
+    def test_further_lookups_by_id_ask_only_the_last_owner(self):
+        files = [self.run_now(self.home.create_file(self.shared[0].id, x, b"")) for x in "ab"]
+        self.run_now(find_id_prefix(self.bob, files[0].id[:15]))
+        reads = count_reads(self.world.table, b"files/aa")
+        self.assertEqual(self.run_now(find_id_prefix(self.bob, files[1].id[:15]))[1].name, "b")
+        self.assertEqual(reads["requests"], 0)
 
 
 class ReadAheadTests(FilesCase):

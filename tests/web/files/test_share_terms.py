@@ -9,8 +9,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services.files.home.places import FEW_MOUNTS
 from penncloud.services.files.home.searches import search_names
+from penncloud.services.files.tree.cells import FEW_MOUNTS
 from penncloud.services.files.tree.entries import ROOT, Denied, Entry, NoSuchEntry
 from penncloud.web.core.forms import Form
 from penncloud.web.nextcloud._share_fields import ShareFields

@@ -7,7 +7,8 @@ Which rows a computation needs is known from the last time. A result that needed
 A row's *stamp* is a value that changes with every write to the row.
 
 All groups are in one row, which changes much more often than any of them. So a result can also depend on
-single cells, see `LargeValues`. When their row has a new stamp, they are read again and compared.
+single cells, see `LargeValues` and `Row.marked_by`. When their row has a new stamp, they are read again
+and compared.
 """
 
 from __future__ import annotations

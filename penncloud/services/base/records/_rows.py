@@ -253,6 +253,18 @@ class ReadOnlyRow:
         """Return all values of a span whose length is bounded."""
         return await self._all(span, Records.values)
 
+    async def marked_by(self, column: Column[Any]) -> ReadOnlyRow:
+        """Return the row for reading cells that change only together with the small cell `column`.
+
+        If that exists, a `RowCache` result depends on it instead of the whole row.
+        """
+        untracked = UntrackedRow(self.table, self.name, self.deadline_s)
+        reading = current_reading()
+        if reading is None or (cell := await untracked._cell(column.name)) is None:
+            return self
+        reading.add_cell(self.name, column.name, cell)
+        return untracked
+
     def watch(self, callback: Callable[[int], None]) -> Subscription:
         return self.table.watch(self.name, callback)
 

@@ -34,7 +34,6 @@ from penncloud.services.base.records import (
 from penncloud.services.base.rights import Checked, Edit, Manage, Read
 from penncloud.services.files.history.versions import delete_version
 from penncloud.services.files.tree.cells import (
-    MOUNTS,
     TRASH,
     TREE,
     delete_entry,
@@ -45,6 +44,7 @@ from penncloud.services.files.tree.cells import (
     put_entry,
     put_new_folder,
     put_node,
+    set_mount,
 )
 from penncloud.services.files.tree.changes import Change, record
 from penncloud.services.files.tree.entries import (
@@ -416,7 +416,7 @@ class Trash(Generic[Checked]):
     def _discard_operations(self, entry: Entry) -> list[SubOperation]:
         """Return operations that delete the content of an entry. That of a folder is deleted later."""
         if entry.owner:
-            return [delete_node(entry), MOUNTS[entry.id].delete()]
+            return [delete_node(entry), *set_mount(entry.id, None)]
         if entry.is_folder:
             return [delete_node(entry), detach(entry.id)]
         return [

@@ -117,7 +117,7 @@ async def _find_in(places: Places, owner: str, entry_id: str) -> Sequence[tuple[
 
 async def find_ids(places: Places, ids: Collection[str]) -> Sequence[tuple[Folder, Entry]]:
     """Return the readable entries of any owner that have these ids, with their folders."""
-    owners = sorted({places.own.user, *(await places.own.mounts()).values()})
+    owners = sorted({places.own.user, *(each.owner for each in await places.sharers())})
     found = await gather(find_readable(places, places.trees.tree(x), ids) for x in owners)
     return [each for of_owner in found for each in of_owner]
 

@@ -11,18 +11,19 @@ from collections import defaultdict
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import groupby
-from typing import Final, Generic, NamedTuple, cast
+from typing import Generic, NamedTuple, cast
 
 import msgspec
 from attrs import evolve, field, frozen
 
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import both
+from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.base.locks import Locks
 from penncloud.services.base.rights import Checked, Edit, Level, Manage, Read, Right
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.tree.aside import find_aside
-from penncloud.services.files.tree.cells import MOUNTS
+from penncloud.services.files.tree.cells import FEW_MOUNTS, LAST_MOUNT, MOUNTS
 from penncloud.services.files.tree.entries import (
     EDITS,
     ROOT,
@@ -49,9 +50,6 @@ from penncloud.services.files.writing.editing import BatchResult, Editor
 from penncloud.services.formats.media_types import media_type
 from penncloud.services.identity.grants import Access, Terms
 from penncloud.services.identity.rows import is_guest
-
-# So many mounts are read in the time that it takes to validate cached ones.
-FEW_MOUNTS: Final = 8
 
 
 @frozen
@@ -205,24 +203,26 @@ class Sharer(NamedTuple):
 
     owner: str
     ids: tuple[str, ...]
-    names: tuple[str, ...] = ()  # in the user's root, if they were asked for
 
 
-async def _by_owner(own: Tree[Read], mounts: Mapping[str, str], with_names: bool) -> list[Sharer]:
-    """Group mounts by their owners. `with_names` leaves out those in the user's trash."""
-    locations = await Locator(own).locations(mounts) if with_names else {}
+def _by_owner(mounts: Iterable[tuple[str, str]]) -> list[Sharer]:
     ids = defaultdict(list)
-    for entry_id in locations if with_names else mounts:
-        ids[mounts[entry_id]].append(entry_id)
-    return [
-        Sharer(owner, tuple(some), tuple(locations[x].name for x in some if with_names))
-        for owner, some in ids.items()
-    ]
+    for entry_id, owner in mounts:
+        ids[owner].append(entry_id)
+    return [Sharer(owner, tuple(some)) for owner, some in ids.items()]
 
 
-async def _read_sharers(trees: Trees, with_names: bool, user: str) -> list[Sharer]:
-    own = trees.tree(user)
-    return await _by_owner(own, await own.mounts(), with_names)
+async def _read_sharers(trees: Trees, user: str) -> list[Sharer]:
+    row = trees.tree(user).row
+    # The previous release changes mounts without `LAST_MOUNT`.
+    if await trees.storage.common.migrations.is_finalized(NEW_FORMATS):
+        row = await row.marked_by(LAST_MOUNT)
+    return _by_owner([(each.key, each.value) async for each in row.scan(MOUNTS)])
+
+
+async def _read_names(trees: Trees, user: str, ids: tuple[str, ...]) -> dict[str, str]:
+    locations = await Locator(trees.tree(user)).locations(ids)
+    return {entry_id: each.name for entry_id, each in locations.items()}
 
 
 async def _read_shared(trees: Trees, user: str, sharer: Sharer) -> Shared:
@@ -239,8 +239,9 @@ async def _read_shared(trees: Trees, user: str, sharer: Sharer) -> Shared:
     }
 
 
-async def _read_mounted(trees: Trees, user: str, sharer: Sharer) -> Shared:
-    names = dict(zip(sharer.ids, sharer.names, strict=True))
+async def _read_mounted(trees: Trees, user: str, named: tuple[Sharer, tuple[str, ...]]) -> Shared:
+    sharer, in_root = named
+    names = dict(zip(sharer.ids, in_root, strict=True))
     return {
         shared: (place, place.seen_in_root(entry, names[shared]))
         for shared, (place, entry) in (await _read_shared(trees, user, sharer)).items()
@@ -327,7 +328,7 @@ class Places:
 
         `mounts` is a part of `Tree.mounts`.
         """
-        sharers = await _by_owner(self.own, mounts, with_names=False)
+        sharers = _by_owner(mounts.items())
         found = {}
         for sharer, shared in zip(sharers, await self._of_each(_read_shared, sharers), strict=True):
             # A change must go through the request's view of the table, which then forgets its cells.
@@ -344,18 +345,22 @@ class Places:
             etags = _etags(shared)
         else:
             etags = {}
-            for some in await self._of_each(_read_etags, await self.sharers(with_names=False)):
+            for some in await self._of_each(_read_etags, await self.sharers()):
                 etags |= some
         return [etags[each] for each in sorted(etags)]
 
-    async def sharers(self, *, with_names: bool = True) -> Sequence[Sharer]:
-        """Return the owners of the user's mounts. This checks no rights."""
+    async def sharers(self) -> Sequence[Sharer]:
+        """Return the owners of the user's mounts, including mounts in the trash. This checks no rights."""
         page = await self.own.row.page(MOUNTS, FEW_MOUNTS + 1)
         if not page.more:
-            mounts = dict(zip(page.keys(), page.values(), strict=True))
-            return await _by_owner(self.own, mounts, with_names)
-        direct = self.trees.direct
-        return (await direct.reads.map(_read_sharers, [self.own.user], direct, with_names))[0]
+            return _by_owner((each.key, each.value) for each in page)
+        return (await self.trees.reads.map(_read_sharers, [self.own.user], self.trees.direct))[0]
+
+    async def names_in_root(self, ids: tuple[str, ...]) -> Mapping[str, str]:
+        """Return the names that the user has for some mounts, except for those in the trash."""
+        if len(ids) <= FEW_MOUNTS:
+            return await _read_names(self.trees, self.own.user, ids)
+        return (await self._of_each(_read_names, [ids]))[0]
 
     async def _of_each[Item: Hashable, Result](
         self, read: Callable[[Trees, str, Item], Awaitable[Result]], items: Iterable[Item]
@@ -368,16 +373,18 @@ class Places:
 
         Use their places only for reading.
         """
-        return await self._of_each(_read_mounted, sharers)
+        names = await self.names_in_root(tuple(x for each in sharers for x in each.ids))
+        named = []
+        for owner, ids in sharers:
+            listed = tuple(filter(names.__contains__, ids))
+            named.append((Sharer(owner, listed), tuple(map(names.__getitem__, listed))))
+        return await self._of_each(_read_mounted, named)
 
     async def mounted(
         self, mounts: Mapping[str, str] | None = None
     ) -> list[tuple[Place[Read], Entry]]:
         """Return all entries of `mounted_from`; only `mounts`, if given."""
-        if mounts is None:
-            sharers = await self.sharers()
-        else:
-            sharers = await _by_owner(self.own, mounts, with_names=True)
+        sharers = await self.sharers() if mounts is None else _by_owner(mounts.items())
         return [each for some in await self.mounted_from(sharers) for each in some.values()]
 
     async def seen(

@@ -127,17 +127,28 @@ async def find_id_prefix(home: Home, id_prefix: str) -> tuple[Folder, Entry]:
         seen = await home.places.seen_one(Place.of_owner(home.own, folder.id), entry)
         if seen is not None:
             return folder, seen
-    mounts = await home.own.mounts()
-    trees = [home.places.trees.tree(owner) for owner in sorted(set(mounts.values()))]
-    ids = await gather(if_exists(tree.complete_id(id_prefix)) for tree in trees)
-    for tree, entry_id in zip(trees, ids, strict=True):
-        found = await if_exists(tree.find_id(entry_id)) if entry_id else None
-        if found is None:
-            continue
-        folder, entry = found
-        for shared in folder.ids:
-            with suppress(NoSuchEntry):
-                if mounts.get(shared) == tree.user:
-                    place = await home.places.shared(shared)
-                    return await home.folder(place.seen_id(folder.id)), place.seen(entry)
+    sharers, hints = await home.places.sharers(), home.places.trees.memory.hints
+    # Apps ask for many files of one folder, such as the pictures of a gallery.
+    last = hints.sharer(home.own.user)
+    for some in [x for x in sharers if x.owner == last], [x for x in sharers if x.owner != last]:
+        trees = [home.places.trees.tree(each.owner) for each in some]
+        ids = await gather(if_exists(tree.complete_id(id_prefix)) for tree in trees)
+        for sharer, entry_id in zip(some, ids, strict=True):
+            if entry_id and (found := await _find_shared(home, sharer, entry_id)):
+                hints.set_sharer(home.own.user, sharer.owner)
+                return found
     raise NoSuchEntry(tr("there is no such file or folder"))
+
+
+async def _find_shared(home: Home, sharer: Sharer, entry_id: str) -> tuple[Folder, Entry] | None:
+    """Return an entry of an owner and its folder, if it is in a folder that the user can see."""
+    found = await if_exists(home.places.trees.tree(sharer.owner).find_id(entry_id))
+    if found is None:
+        return None
+    folder, entry = found
+    for shared in folder.ids:
+        with suppress(NoSuchEntry):
+            if shared in sharer.ids:
+                place = await home.places.shared(shared)
+                return await home.folder(place.seen_id(folder.id)), place.seen(entry)
+    return None

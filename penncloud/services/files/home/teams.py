@@ -102,13 +102,18 @@ class Teams:
 
     async def all(self) -> list[Team]:
         """Return the user's team folders, ordered by group name."""
-        names = {}
-        for owner, ids, in_root in await self._places.sharers():
-            for entry_id, name in zip(ids, in_root, strict=True):
-                if is_team_folder_id(entry_id) and entry_id == team_folder_id(owner):
-                    names[owner] = name
-        groups = await self._places.trees.storage.common.groups.find_all(sorted(names))
-        return [team for each in groups if (team := self._team(each, names[each.name]))]
+        folders = {
+            owner: entry_id
+            for owner, ids in await self._places.sharers()
+            for entry_id in filter(is_team_folder_id, ids)
+            if entry_id == team_folder_id(owner)
+        }
+        groups, names = await both(
+            self._places.trees.storage.common.groups.find_all(sorted(folders)),
+            self._places.names_in_root(tuple(folders.values())),
+        )
+        teams = (self._team(x, name) for x in groups if (name := names.get(folders[x.name])))
+        return [each for each in teams if each is not None]
 
     async def get(self, group: str) -> Team:
         """Return the folder of a group. Raises NoSuchEntry."""

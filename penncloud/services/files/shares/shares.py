@@ -42,6 +42,7 @@ from penncloud.services.files.tree.cells import (
     if_name_unchanged,
     if_unchanged,
     put_entry,
+    set_mount,
 )
 from penncloud.services.files.tree.entries import (
     ROOT,
@@ -460,7 +461,7 @@ class Shares(Generic[Checked]):
         mounted = Entry(entry.id, name, entry.kind, entry.modified, folder=ROOT, owner=self._owner)
         operations = [
             column.if_missing(),
-            column.put(self._owner),
+            *set_mount(entry.id, self._owner),
             *if_name_unchanged(ROOT, name, None),
             *put_entry(mounted),
             *add_to_sizes((await recipient.folder(ROOT), 0), now=self._environment.now()),
@@ -499,7 +500,7 @@ class Shares(Generic[Checked]):
         column = MOUNTS[entry_id]
         operations: list[SubOperation] = [
             column.if_value(self._owner),
-            column.put(new_owner),
+            *set_mount(entry_id, new_owner),
         ]
         with suppress(NoSuchEntry):
             _, entry = await recipient.find_id(entry_id)
@@ -530,12 +531,11 @@ async def _for_each(
 
 async def unmount(recipient: Tree[Edit], entry_id: str) -> None:
     """Remove a file or folder that is no longer shared from the recipient's root or trash."""
-    column = MOUNTS[entry_id]
-    operations: list[SubOperation] = [column.delete()]
+    operations = set_mount(entry_id, None)
     try:
         _, entry = await recipient.find_id(entry_id)
     except NoSuchEntry:
-        # Emptying the trash deletes `column`, which would end a later share of the same entry.
+        # Emptying the trash deletes the mount, which would end a later share of the same entry.
         operations += await take_from_trash(recipient, entry_id)
     else:
         if not entry.owner:

@@ -103,6 +103,11 @@ TREE: Final = FILE_ROWS.column(
 MOUNTS: Final = FILE_ROWS.columns(
     "mount/ID", TEXT, "the owner who shares this file or folder with this user"
 )
+LAST_MOUNT: Final = FILE_ROWS.column(
+    "last-mount", TEXT, "the ID of the last `mount/ID` that was written or deleted"
+)
+# So many mounts are read in the time that it takes to validate cached ones.
+FEW_MOUNTS: Final = 8
 VERSIONS: Final = FILE_ROWS.columns(
     "version/ID/NUMBER",
     json_of(FileVersion),
@@ -188,6 +193,12 @@ def delete_entry(entry: Entry) -> list[SubOperation]:
     """Return operations that remove an entry from its folder. Its node is replaced or deleted too."""
     column = entry_column(entry.folder, entry.kind, entry.name)
     return [column.delete(), *(each.delete() for each in index_columns(entry))]
+
+
+def set_mount(entry_id: str, owner: str | None) -> list[SubOperation]:
+    """Return the operations that store the owner of a mounted entry, or with None delete the mount."""
+    column = MOUNTS[entry_id]
+    return [column.delete() if owner is None else column.put(owner), LAST_MOUNT.put(entry_id)]
 
 
 def delete_node(entry: Entry) -> DeleteCell:

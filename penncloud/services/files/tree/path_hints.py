@@ -77,6 +77,7 @@ class PathHints:
         self._files: Cache[int, Hint] = Cache("file_hints", max_hints * ENTRY_BYTES)
         self._places: Cache[int, tuple[str, str]] = Cache("place_hints", max_hints * ENTRY_BYTES)
         self._owners: Cache[int, OwnerHint] = Cache("owner_hints", max_hints * ENTRY_BYTES)
+        self._sharers: Cache[int, str] = Cache("sharer_hints", max_hints * ENTRY_BYTES)
         self._uploads: Cache[tuple[str, tuple[str, ...]], UploadHint] = Cache(
             "upload_hints", max_hints * ENTRY_BYTES
         )
@@ -98,6 +99,13 @@ class PathHints:
 
     def set_owner(self, owner: str, hint: OwnerHint) -> None:
         self._owners.put(hash(owner), hint)
+
+    def sharer(self, user: str) -> str | None:
+        """Return the owner in whose tree a user's last lookup by id has ended."""
+        return self._sharers.get(hash(user))
+
+    def set_sharer(self, user: str, owner: str) -> None:
+        _set(self._sharers, hash(user), owner)
 
     def entry(self, owner: str, folder_id: str, name: str) -> Hint | None:
         key = hash((owner, folder_id, name))

@@ -30,6 +30,7 @@ from penncloud.services.base.records import USED, Column, Row, Span
 from penncloud.services.files.tree.cells import (
     ASIDE,
     ENTRIES,
+    FEW_MOUNTS,
     MAX_DEPTH,
     MOUNTS,
     NODES,
@@ -111,7 +112,10 @@ class _Plan:
         if not self.spans:
             return members
         each = (MAX_SCAN_CELLS - self._needs.members) // len(self.spans)
-        return dict.fromkeys(self.spans, each) | members
+        limits = dict.fromkeys(self.spans, each)
+        if MOUNTS in limits and not self._needs.members:
+            limits[MOUNTS] = FEW_MOUNTS + 1  # More are cached, see `Places.sharers`.
+        return limits | members
 
     def ascend(self, entry_id: str) -> tuple[str, str] | None:
         """Plan to prefetch an entry's ancestors up to the root. Return its folder and name, if known."""
