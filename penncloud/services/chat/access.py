@@ -63,6 +63,7 @@ class Access(Generic[Checked]):
 
     The actor `SYSTEM` is in every channel and manages it. `count` is the channel's counter of messages,
     `last_post` the id of the message that it has counted last, and `deleted` the value of `DELETED_IDS`.
+    `stamp` is `stamp_of` the channel at the check, or "" if that is not known.
     `may_administer` tells that the request can use the rights of an administrator's account.
     """
 
@@ -75,6 +76,7 @@ class Access(Generic[Checked]):
     _is_administering: bool = False
     last_post: str = ""
     deleted: tuple[str, ...] = ()
+    stamp: str = ""
 
     @property
     def user(self) -> str:
@@ -146,9 +148,9 @@ async def find_access(table: Table, user: Actor, channel_id: str) -> Access[Read
     if not user:
         return None
     row = channel_row(table, channel_id)
-    info, count, deleted, member = await row.read_many(
-        (INFO, COUNT, DELETED_IDS, MEMBERS["" if user is SYSTEM else user])
-    )
+    membership = MEMBERS["" if user is SYSTEM else user]
+    cells = await row.load((INFO, COUNT, DELETED_IDS, REMOVALS, membership))
+    info, count = cells[INFO], cells[COUNT]
     channel = channel_in(info, channel_id)
     if channel is None or (user is not SYSTEM and is_guest(user) and not channel.admits_guests):
         return None
@@ -159,7 +161,7 @@ async def find_access(table: Table, user: Actor, channel_id: str) -> Access[Read
     elif channel.group:
         is_member = user in await group_members(table, channel.group)
     else:
-        is_member = bool(member)
+        is_member = bool(cells[membership])
     if channel.is_private and not is_member:
         return None
     return Access(
@@ -169,7 +171,8 @@ async def find_access(table: Table, user: Actor, channel_id: str) -> Access[Read
         is_member=is_member,
         count=count.value_or(0),
         last_post=posted_id(count.version),
-        deleted=deleted.value_or(()),
+        deleted=cells[DELETED_IDS].value_or(()),
+        stamp=stamp_of(info, cells[REMOVALS]),
     )
 
 

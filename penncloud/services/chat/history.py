@@ -70,6 +70,29 @@ class Changes(Struct, frozen=True):
     stamp: str = ""
 
 
+class Post(Struct, frozen=True):
+    """What the write of a message has shown: no post lies between it and the message `previous`.
+
+    `stamp` is `stamp_of` the channel at that write.
+    """
+
+    version: int
+    message: Message
+    previous: str
+    stamp: str
+
+    def changes(self, cursor: str) -> Changes | None:
+        """Return the message as the change after a cursor, or None if only the store can tell.
+
+        The entries of the change log stay ahead of the new cursor, for the next `History.changes`.
+        """
+        match = _CURSOR.fullmatch(cursor)
+        # A later entry may have deleted the message.
+        if match is None or match[1] != self.previous or int(match[2], 16) >= self.version:
+            return None
+        return Changes(f"{self.message.id}_{match[2]}", (self.message,), stamp=self.stamp)
+
+
 class History:
     """Reads the messages of one channel; see `Access.history`. The methods raise Unavailable."""
 

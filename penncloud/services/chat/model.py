@@ -43,7 +43,7 @@ from penncloud.services.base.records import (
 )
 from penncloud.services.base.strictness import EITHER, INTERSECTION
 from penncloud.services.base.trash_list import TRASH_LIST
-from penncloud.store.table import PutCell, Table
+from penncloud.store.table import IfVersion, PutCell, Table
 
 GENERAL_ID: Final = "C000000000000"
 GENERAL_NAME: Final = "general"
@@ -324,6 +324,12 @@ def channel_in(info: Slot[Channel], channel_id: str) -> Channel | None:
 def stamp_of(info: Slot[Channel], removals: Slot[int]) -> str:
     """Return a string that changes with each write to a channel's row that can end somebody's access."""
     return f"{info.version} {removals.version}"
+
+
+def if_stamp(stamp: str) -> list[IfVersion]:
+    """Return the conditions that a channel still has a result of `stamp_of`."""
+    info, removals = map(int, stamp.split())
+    return [INFO.if_version(info), REMOVALS.if_version(removals)]
 
 
 def by_people(people: tuple[str, ...]) -> Column[str]:

@@ -13,8 +13,8 @@ from penncloud.platform.i18n import Locale, reader_locale, speaking
 from penncloud.services.base.rights import Read
 from penncloud.services.chat.access import Access, access_stamp, find_access
 from penncloud.services.chat.channels.unread import UnreadCounts, UserCounts
-from penncloud.services.chat.history import Changes, History
-from penncloud.services.chat.model import Channel, NoSuchChannel, is_channel_id
+from penncloud.services.chat.history import Changes, History, Post
+from penncloud.services.chat.model import Channel, Message, NoSuchChannel, is_channel_id
 from penncloud.services.chat.posting.typists import TYPING_ROWS
 from penncloud.services.identity.group_changes import AccessStamp
 from penncloud.services.identity.logins.sessions import Session
@@ -25,7 +25,14 @@ from penncloud.web.chat._statuses import StatusFeed
 from penncloud.web.core.application import Application, json_response
 from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.request import WebRequest
-from penncloud.web.core.topics import Batch, Event, Feed, FullyStampedFeed, SelfWatchingFeed
+from penncloud.web.core.topics import (
+    AnnouncedFeed,
+    Batch,
+    Event,
+    Feed,
+    FullyStampedFeed,
+    SelfWatchingFeed,
+)
 
 
 async def _event_data(
@@ -52,7 +59,7 @@ async def _event_data(
 
 
 @frozen
-class _ChannelFeed(SelfWatchingFeed, FullyStampedFeed):
+class _ChannelFeed(SelfWatchingFeed, FullyStampedFeed, AnnouncedFeed):
     """Produces the live update events for a chat channel's changes, rendered once per locale.
 
     When permissions may have changed, each listener's access is rechecked.
@@ -73,12 +80,22 @@ class _ChannelFeed(SelfWatchingFeed, FullyStampedFeed):
         return self.people.release
 
     async def read(self, cursor: str, version: int) -> Batch:
-        history, channel = self.history, self.channel
         if cursor:
-            changes = await history.changes(cursor)
-        else:
-            changes = Changes(await history.position())
-        stamp = AccessStamp(changes.stamp)
+            return await self._batch(cursor, await self.history.changes(cursor))
+        return await self._batch(cursor, Changes(await self.history.position()))
+
+    async def prepare(self, draft: Message) -> None:
+        people = await self.people.of([draft])
+        with speaking(self.locale):
+            message_html: Any = self.context.templates.filters["message_html"]
+            message_html(draft, people)
+
+    async def read_announced(self, cursor: str, change: Post) -> Batch | None:
+        changes = change.changes(cursor)
+        return None if changes is None else await self._batch(cursor, changes)
+
+    async def _batch(self, cursor: str, changes: Changes) -> Batch:
+        channel, stamp = self.channel, AccessStamp(changes.stamp)
         if channel.group or not changes.stamp:
             stamp = await access_stamp(self.context.table, channel.id, channel.group)
         people = await self.people.of([*changes.new, *changes.changed])
@@ -190,6 +207,7 @@ def mount(app: Application, context: WebContext) -> None:
         "typing", _ChannelTopic(context, lambda x: _TypingFeed(context, x.channel)), guests=True
     )
     chat = context.cloud.chat
+    chat.messages.post_listeners.append(context.events.feeds)
     context.events.add("channels", _ListTopic(chat.unread, StatusFeed(chat.statuses)), guests=True)
     context.events.add("chat", GeneralTopic(context.table))
     routes = _Routes(context)

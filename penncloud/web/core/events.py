@@ -135,7 +135,7 @@ class Events:
         gates: Gates | None = None,
     ) -> None:
         self._gates = gates
-        self._feeds = Feeds(table, groups)
+        self.feeds = Feeds(table, environment.reactor, groups)
         self._logins = LoginWatches(table)
         self._environment = environment
         self._sessions = sessions
@@ -181,7 +181,7 @@ class Events:
             cursors=parse_id(last_id),
             environment=self._environment,
             sessions=self._sessions,
-            feeds=self._feeds,
+            feeds=self.feeds,
         )
         self._streams.add(stream)
         self._session_ids.setdefault(session.name, own).append(session.id)

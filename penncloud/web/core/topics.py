@@ -10,19 +10,24 @@ before the events are sent. So nobody gets an event that happened after their ac
 
 The groups in the last stamp are watched too. If only they have changed, the check is repeated only for the
 users whom that affects.
+
+The process that has made a change need not read it back before it sends it, see `Feeds.announce`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final, Protocol
 
 import msgspec
 from attrs import frozen
 from twisted.internet.defer import Deferred
+from twisted.internet.interfaces import IDelayedCall, IReactorTime
 from twisted.python.failure import Failure
 
+from penncloud.platform.errors import PennCloudError
 from penncloud.platform.stored import without_unknown
 from penncloud.platform.text.msgspec_texts import plain_text
 from penncloud.services.base.concurrency import begin
@@ -35,6 +40,9 @@ from penncloud.store.table import Table
 
 # Results that a feed keeps until its next change. Listeners that keep up all have the same cursor.
 MAX_KEPT_READS: Final = 4
+# The watch's report of an announced write can include a change by somebody else just before it. So the feed
+# is read this much later, once for all announcements until then.
+CATCH_UP_S: Final = 1.0
 
 
 class Event:
@@ -97,6 +105,18 @@ class FullyStampedFeed:
 
     The signal is a change of `Batch.stamp`. Heartbeats skip the access check for these feeds.
     """
+
+
+class AnnouncedFeed:
+    """Base class of event sources that can make events from a write of this process, without reading it."""
+
+    async def prepare(self, draft: Any) -> None:
+        """Fill the caches that the events will need, for the `draft` of `Feeds.expect`."""
+        raise NotImplementedError
+
+    async def read_announced(self, cursor: str, change: Any) -> Batch | None:
+        """Like `Feed.read`, for the `change` of `Feeds.announce`. Return None unless it follows `cursor`."""
+        raise NotImplementedError
 
 
 class Topic(Protocol):
@@ -164,14 +184,17 @@ class SharedRead:
 class WatchedFeed:
     """Watches the store for changes to one event source, and notifies this process's subscribers."""
 
-    def __init__(self, table: Table, groups: GroupWatches, feed: Feed) -> None:
+    def __init__(self, table: Table, clock: IReactorTime, groups: GroupWatches, feed: Feed) -> None:
         self.feed = feed
         self.listeners: dict[Callable[[], None], None] = {}
         self.version: int | None = None  # of the last commit; None until a watch is established
         self._table = table
+        self._clock = clock
         self._reads: dict[str, SharedRead] = {}  # begun since then, by cursor
-        self._groups = groups.watch_item(lambda: self._notify(self.version or 0))
-        self._stops = [Row(table, row).watch(self._notify).stop for row in feed.rows]
+        self._announced: object = None  # the change of that commit, until the feed is read again
+        self._catch_up: IDelayedCall | None = None
+        self._groups = groups.watch_item(self._read_again)
+        self._stops = [Row(table, row).watch(self._row_changed).stop for row in feed.rows]
         self._stops.append(self._groups.stop)
         if isinstance(feed, SelfWatchingFeed):
             self._stops.append(feed.start(partial(self._notify, 0)))
@@ -179,6 +202,13 @@ class WatchedFeed:
     def stop(self) -> None:
         for stop in self._stops:
             stop()
+        self._cancel_catch_up()
+
+    def announce(self, version: int, change: object) -> None:
+        """Send a write of this process to the listeners, unless the watch has reported it already."""
+        if self.version is not None and self.version < version:
+            self._catch_up = self._catch_up or self._clock.callLater(CATCH_UP_S, self._read_again)
+            self._notify(version, change)
 
     def read(self, cursor: str) -> SharedRead:
         """Start reading the events after `cursor`, or reuse a read that began since the last change."""
@@ -196,15 +226,33 @@ class WatchedFeed:
         return read
 
     async def _read(self, cursor: str) -> Batch:
-        batch = await self.feed.read(cursor, self.version or 0)
+        batch = None
+        if self._announced is not None and isinstance(self.feed, AnnouncedFeed):
+            batch = await self.feed.read_announced(cursor, self._announced)
+        if batch is None:
+            batch = await self.feed.read(cursor, self.version or 0)
         self._groups.follow(batch.stamp.groups)
         if batch.events and not isinstance(self.feed, _Hints):
             # The events can be newer than the last poll, and so than a logout that nobody has noticed yet.
             await self._table.poll_watches()
         return batch
 
-    def _notify(self, version: int) -> None:
-        self.version = version
+    def _row_changed(self, version: int) -> None:
+        if self._announced is None or version != self.version:
+            self._cancel_catch_up()
+            self._notify(version)
+
+    def _read_again(self) -> None:
+        self._cancel_catch_up()
+        self._notify(self.version or 0)
+
+    def _cancel_catch_up(self) -> None:
+        if self._catch_up is not None and self._catch_up.active():
+            self._catch_up.cancel()
+        self._catch_up = None
+
+    def _notify(self, version: int, announced: object = None) -> None:
+        self.version, self._announced = version, announced
         self._reads.clear()
         for changed in list(self.listeners):
             changed()
@@ -213,10 +261,29 @@ class WatchedFeed:
 class Feeds:
     """The registry of live update sources that have subscribers in this process, each watched once."""
 
-    def __init__(self, table: Table, groups: GroupWatches) -> None:
+    def __init__(self, table: Table, clock: IReactorTime, groups: GroupWatches) -> None:
         self._table = table
+        self._clock = clock
         self._groups = groups
         self._watched: dict[Feed, WatchedFeed] = {}
+        self._announced_by_row: dict[bytes, list[WatchedFeed]] = {}
+
+    def expect(self, row: bytes, draft: object) -> None:
+        """Let each `AnnouncedFeed` of a row prepare its events while the store commits a write.
+
+        The timer lets the reactor send the write first.
+        """
+        for watched in self._announced_by_row.get(row, ()):
+            self._clock.callLater(0, detached_context().run, _prepare, watched.feed, draft)
+
+    def announce(self, row: bytes, version: int, change: object) -> None:
+        """Pass a write that this process has just committed to each `AnnouncedFeed` of its row.
+
+        Their listeners then wait neither for the watch nor for a read. Together with `expect`, this shows
+        a message of `bench.chat` a quarter sooner.
+        """
+        for watched in list(self._announced_by_row.get(row, ())):
+            watched.announce(version, change)
 
     def listen(self, feed: Feed, changed: Callable[[], None]) -> WatchedFeed:
         """Subscribe to an event source: call `changed` at the start, and when it may have new events.
@@ -225,7 +292,11 @@ class Feeds:
         """
         watched = self._watched.get(feed)
         if watched is None:
-            watched = self._watched[feed] = WatchedFeed(self._table, self._groups, feed)
+            watched = self._watched[feed] = WatchedFeed(
+                self._table, self._clock, self._groups, feed
+            )
+            for row in _announced_rows(feed):
+                self._announced_by_row.setdefault(row, []).append(watched)
         watched.listeners[changed] = None
         if watched.version is not None:
             changed()
@@ -236,3 +307,19 @@ class Feeds:
         del watched.listeners[changed]
         if not watched.listeners:
             self._watched.pop(feed).stop()
+            for row in _announced_rows(feed):
+                self._announced_by_row[row].remove(watched)
+                if not self._announced_by_row[row]:
+                    del self._announced_by_row[row]
+
+
+def _prepare(feed: Any, draft: object) -> None:
+    async def prepare() -> None:
+        with suppress(PennCloudError):  # The read of the events tries again.
+            await feed.prepare(draft)
+
+    Deferred.fromCoroutine(prepare())
+
+
+def _announced_rows(feed: Feed) -> Sequence[bytes]:
+    return feed.rows if isinstance(feed, AnnouncedFeed) else ()

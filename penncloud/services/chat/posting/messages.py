@@ -2,6 +2,7 @@
 
 `Messages.post` and the three methods after it are the whole path of a message: check, wait, join, resolve the
 names, append, notify, index. Open pages watch the row, and read it with `History.changes`.
+Those of the author's process get a `Post` instead, which saves that read.
 
 A message is only appended if its cell `sent/` is missing, which the same mutation writes. So a client that
 got no response can send it again without duplicating it. Every other change rewrites the message on
@@ -14,7 +15,7 @@ import hashlib
 import re
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import Final
+from typing import Final, Protocol
 
 from msgspec.structs import replace
 
@@ -27,6 +28,7 @@ from penncloud.services.base.rights import Edit, Manage, NotAllowed, Read
 from penncloud.services.chat.access import Access
 from penncloud.services.chat.channels.channels import Channels
 from penncloud.services.chat.channels.lists import Lists
+from penncloud.services.chat.history import Post
 from penncloud.services.chat.indexing import INDEXING
 from penncloud.services.chat.model import (
     CHANGES,
@@ -41,6 +43,7 @@ from penncloud.services.chat.model import (
     Message,
     NoSuchMessage,
     audience_of,
+    if_stamp,
     is_message_id,
     message_column,
     posted_id,
@@ -62,7 +65,14 @@ from penncloud.services.chat.posting.notifier import (
 from penncloud.services.chat.text.emojis import emoji_for, one_emoji
 from penncloud.services.common import Common
 from penncloud.services.cooperation import Poll, Polls
-from penncloud.store.table import Conflict, IfVersion, LimitExceeded, SubOperation, Unavailable
+from penncloud.store.table import (
+    Conflict,
+    IfVersion,
+    LimitExceeded,
+    MutationResult,
+    SubOperation,
+    Unavailable,
+)
 
 MAX_CHARACTERS: Final = 4000
 MAX_REACTIONS: Final = 50
@@ -79,6 +89,16 @@ def clean_text(text: str) -> str:
     space = text[: len(text) - len(text.lstrip())]
     text = text.lstrip()
     return space.rpartition("\n")[2] + text if "\n" in text else text
+
+
+class PostListener(Protocol):
+    """Learns of the posts that this process writes to the rows of channels."""
+
+    def expect(self, row: bytes, draft: Message) -> None:
+        """Called before a message or reply is written, which can still fail."""
+
+    def announce(self, row: bytes, version: int, change: Post) -> None:
+        """Called after the write, if that has shown what precedes the message."""
 
 
 class Messages:
@@ -106,6 +126,7 @@ class Messages:
         self._notifier = notifier
         self._attachments = attachments
         self._flood = FloodLimit(common.environment, "chat_rates")
+        self.post_listeners: list[PostListener] = []
 
     async def post(
         self,
@@ -170,11 +191,21 @@ class Messages:
         await self._channels.join(editor)
         return editor
 
-    @retry_on_conflict
     async def _append(
         self, access: Access[Edit], message: Message, thread: str, files: Sequence[str]
     ) -> Message:
         """Store a message with its files, and count it in its thread or in the channel."""
+        for listener in self.post_listeners:
+            listener.expect(access.channel.row, message)
+        if access.stamp and not thread:
+            with suppress(Conflict):
+                return await self._try_append(access, message, thread, files, access.stamp)
+        return await retry_on_conflict(self._try_append)(access, message, thread, files, "")
+
+    async def _try_append(
+        self, access: Access[Edit], message: Message, thread: str, files: Sequence[str], stamp: str
+    ) -> Message:
+        """Append once. With a `stamp`, do so only if the channel still has it, and announce the post."""
         sent = SENT[message.author, message.client_id]
         try:
             attachments, sending = await self._attachments.sending(access, files)
@@ -184,6 +215,7 @@ class Messages:
                 sent.put(thread),
                 thread_columns(thread).append(message),
                 *sending,
+                *(if_stamp(stamp) if stamp else ()),
             ]
             if thread:
                 root, unchanged = await self._read(access, thread, may_be_deleted=True)
@@ -195,27 +227,35 @@ class Messages:
                 copy = replace(message, client_id="", has_copy=False, copied_from=thread)
                 operations += [MESSAGES.append(copy), COUNT.add(1)]
             mark = mark_of_post(access.channel, message, thread)
-            version = await self._commit(access, operations, mark)
+            result = await self._write(access, operations, mark)
         except BadMessage, Conflict:
             if earlier := await self._sent_before(access, sent):
                 return earlier
             raise
-        return replace(message, id=posted_id(version, thread))
+        message = replace(message, id=posted_id(result.version, thread))
+        if stamp and result.sums == (access.count + 1,):
+            post = Post(result.version, message, access.last_post, stamp)
+            for listener in self.post_listeners:
+                listener.announce(access.channel.row, result.version, post)
+        await self._follow_up(access, result.version, mark)
+        return message
 
-    async def _commit(
+    async def _write(
         self, access: Access[Edit], operations: Sequence[SubOperation], mark: Mark | None
-    ) -> int:
-        """Execute a mutation, and start the notifications and the indexing. Return its version."""
+    ) -> MutationResult:
+        """Execute a mutation with its mark. Call `_follow_up` afterwards."""
         channel = access.channel
         await self._jobs.expect_change(EXPIRY, channel.id)
         if mark is not None:
             await self._jobs.expect_change(NOTIFYING, channel.id)
             operations = [*operations, MARKS.append(mark)]
-        version = (await access.writable_row().mutate(operations)).version
+        return await access.writable_row().mutate(operations)
+
+    async def _follow_up(self, access: Access[Edit], version: int, mark: Mark | None) -> None:
+        """Start the notifications and the indexing for a mutation."""
         if mark is not None:
             await self._notifier.start(access, version, mark)
-        await self._jobs.report_change(INDEXING, channel.id)
-        return version
+        await self._jobs.report_change(INDEXING, access.channel.id)
 
     async def _sent_before(self, access: Access[Read], column: Column[str]) -> Message | None:
         row = access.row
@@ -429,7 +469,8 @@ class Messages:
         mark: Mark | None = None,
     ) -> Message:
         changes = _put_or_delete(message), CHANGES.append(message.id)
-        await self._commit(access, [*operations, *changes], mark)
+        result = await self._write(access, [*operations, *changes], mark)
+        await self._follow_up(access, result.version, mark)
         return message
 
 
