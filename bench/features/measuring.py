@@ -147,7 +147,7 @@ class _Trial:
 
 def _adopt(bench: Bench, cases: Sequence[Case]) -> None:
     """Begin a forked process. It inherits these arguments, while those of a task are pickled."""
-    global _adopted
+    global _adopted  # noqa: PLW0603 - a pool offers no other place
     _adopted = bench, cases
     gc.disable()
 
