@@ -31,7 +31,7 @@ from penncloud.services.identity.grants import member_right
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.guests.members import with_guest_addresses
 from penncloud.services.identity.rows import Group
-from penncloud.services.mail.addresses.aliases import CATCH_ALL, Aliases
+from penncloud.services.mail.addresses.aliases import CATCH_ALL, Alias, Aliases
 from penncloud.services.mail.addresses.destinations import (
     Author,
     Destination,
@@ -407,15 +407,25 @@ class LocalAddresses:
             *(each.name for each in groups if _sends_as(each, user)),
         ]
         found = [f"{name}@{domain}" for name in names for domain in domains]
-        for alias in await self._aliases.all():
-            if alias.local != CATCH_ALL and not set(names).isdisjoint(alias.targets):
-                alias_domain = ascii_domain(alias.domain)
-                found += [
-                    f"{alias.local}@{each}"
-                    for each in domains
-                    if alias_domain in ("", ascii_domain(each).lower())
-                ]
+        [by_target] = await self._common.reads.map(_aliases_by_target, [self._aliases])
+        for _, alias in sorted({each for name in names for each in by_target.get(name, ())}):
+            alias_domain = ascii_domain(alias.domain)
+            found += [
+                f"{alias.local}@{each}"
+                for each in domains
+                if alias_domain in ("", ascii_domain(each).lower())
+            ]
         return list(dict.fromkeys(found))
+
+
+async def _aliases_by_target(aliases: Aliases) -> dict[str, list[tuple[int, Alias]]]:
+    """Return the aliases from which each target can send, with their positions among all aliases."""
+    found: dict[str, list[tuple[int, Alias]]] = {}
+    for position, alias in enumerate(await aliases.all()):
+        if alias.local != CATCH_ALL:
+            for target in alias.targets:
+                found.setdefault(target, []).append((position, alias))
+    return found
 
 
 def _recipient(user: Account) -> LocalRecipient:

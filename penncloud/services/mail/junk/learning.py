@@ -39,7 +39,15 @@ from penncloud.services.mail.junk.storage import (
 )
 from penncloud.services.mail.junk.tokens import digest_of, tokens_of
 from penncloud.services.mail.junk.training import TrainingRequest, marked_as_junk
-from penncloud.services.mail.mailbox.cells import ANSWERED, DELETED, FLAGGED, SEEN, UNDO, Entry
+from penncloud.services.mail.mailbox.cells import (
+    ANSWERED,
+    DELETED,
+    FLAGGED,
+    SEEN,
+    UNDO,
+    Entry,
+    counters_of,
+)
 from penncloud.services.mail.mailbox.folders import DRAFTS, JUNK, SENT, SEPARATOR, TRASH
 from penncloud.services.mail.mailbox.mailbox import FolderStatus, Mailbox
 from penncloud.services.mail.mailbox.marks import TRAINING_JOB
@@ -116,7 +124,7 @@ class JunkFilter:
         """
         if not self._common.cluster.spam_filter:
             return False
-        has_junk = (await self._mailbox.folder(JUNK)).last_uid > 0
+        has_junk = await self._mailbox.row.get(counters_of(JUNK).last_uid, 0) > 0
         return has_junk or await self._learned.progress() is not None or await self._has_advisers()
 
     async def _has_advisers(self) -> bool:

@@ -9,6 +9,7 @@ from typing import Final, Generic, TypeVar
 import msgspec
 from attrs import field, frozen
 
+from penncloud.platform.cache import memoized
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.services.base.records import Columns, Loaded, LogExpired
@@ -77,6 +78,9 @@ FIRST_FLAGS_PAGE: Final = 20
 # Unread messages are searched among the newest ones.
 _SEARCHED_FOR_UNREAD: Final = 500
 _MESSAGE_OBJECTS_BYTES: Final = 600
+
+# For the ids of existing folders. Naming their columns is half the work of an overview with many of them.
+_stored_counters: Final = memoized(2048)(counters_of)
 
 V = TypeVar("V")
 
@@ -588,7 +592,7 @@ def find_status(folders: Sequence[FolderStatus], folder_id: str) -> FolderStatus
 
 
 def _status(folder: Folder, loaded: Loaded, mailbox_version: int) -> FolderStatus:
-    last_uid, messages, unseen, kept, listed = map(loaded.__getitem__, counters_of(folder.id))
+    last_uid, messages, unseen, kept, listed = map(loaded.__getitem__, _stored_counters(folder.id))
     modseq = max(last_uid.version, messages.version, unseen.version, 1)
     count = unseen.value_or(0)
     return FolderStatus(

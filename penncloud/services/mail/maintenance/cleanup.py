@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
+from itertools import takewhile
 from typing import Any, Final
 
 from penncloud.services.base.records import INTEGER, Span
@@ -51,6 +52,8 @@ _PURGED: Final = INDEX_ROWS.column(
 )
 # With more changes, a purge is requested without reading on.
 _MAX_READ: Final = 200
+# After so many changes without a deletion, `_PURGED` moves past them.
+_MAX_SKIPPED: Final = 50
 
 
 async def clean_up(mailbox: Mailbox[Edit]) -> bool:
@@ -120,11 +123,18 @@ async def _delete_old_changes(row: MailboxRow[Edit]) -> None:
 async def request_purge(common: Common, mailbox: Mailbox[Read]) -> None:
     """Request the job that erases what deleted mail leaves behind, if any was deleted since its last run."""
     row = mailbox.row
-    changes = await row.page(CHANGES.entries.after(await row.index.get(_PURGED)), _MAX_READ)
-    if changes.more or any(each.deleted and not each.is_move for each in changes.values()):
+    unpurged = CHANGES.entries.after(await row.index.get(_PURGED))
+    # Each run until the purge finds the first deletion again, so it must be among the first changes.
+    for limit in (_MAX_SKIPPED, _MAX_READ):
+        changes = await row.page(unpurged, limit)
+        harmless = list(takewhile(lambda x: x.value.is_move or not x.value.deleted, changes))
+        has_deletion = len(harmless) < len(changes)
+        if has_deletion or not changes.more:
+            break
+    if has_deletion or changes.more:
         await common.purging.request("mail", mailbox.name)
-    elif len(changes) >= _MAX_READ // 4:
-        await row.index.put(_PURGED, changes[-1].key)
+    if len(harmless) >= _MAX_SKIPPED:
+        await row.index.put(_PURGED, harmless[-1].key)
 
 
 async def purge_mailbox(common: Common, mailbox: Mailbox[Edit]) -> None:
