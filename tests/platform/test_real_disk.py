@@ -4,6 +4,7 @@ import errno
 import os
 import threading
 from collections.abc import Awaitable, Sequence
+from types import SimpleNamespace
 from typing import TypeVar
 
 from twisted.internet import reactor
@@ -82,6 +83,22 @@ class RealDiskTests(disk_contract.DiskContract):
         # One sync for the data that the thread took first, and one for the rest.
         self.assertLessEqual(self.calls.syncs, 2)
         await file.close()
+
+    async def test_only_small_append_waits_for_the_end_of_the_turn(self) -> None:
+        due = []
+        prompt = SimpleNamespace(callFromThread=reactor.callFromThread, call_before_poll=due.append)
+        disk = RealDisk(self.disk.directory, prompt)
+        self.addCleanup(disk.close)
+        file = disk.create("log")
+        file.append(bytes(100_000))
+        await file.sync()
+        self.assertEqual(due, [])
+        file.append(b"record")
+        synced = [file.sync(), file.close()]
+        (wake,) = due
+        wake()
+        await gatherResults(synced)
+        self.assertEqual(disk.read("log"), bytes(100_000) + b"record")
 
     async def test_partial_writes_are_continued(self) -> None:
         self.calls.short_writes = True

@@ -19,7 +19,7 @@ time with one client, and 1.6 times with 64. Without our `doPoll` alone it takes
 
 A thread and the reactor share the interpreter's lock, so they should meet only when the reactor polls. The
 reactor wakes a thread there (`call_before_poll`), and a thread signals the reactor only while it waits there.
-That saves a tenth of the CPU time of a replicated write in `bench.kv`.
+That saves up to a tenth of the CPU time of a replicated write in `bench.kv`.
 
 Twisted's own reactor tests pass with it (see `tests/platform`).
 """
