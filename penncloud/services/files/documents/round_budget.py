@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final
 
-SHARE: Final = 0.25
+SHARE: Final = 1 / 3
 # Unused time is saved up for this long, so that a single slow round delays nothing.
 BURST_S: Final = 0.1
 LONGEST_INTERVAL_S: Final = 0.075
