@@ -10,8 +10,7 @@ Errors for single messages are collected and logged; the next round tries them a
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Iterator
-from contextlib import contextmanager
+from collections.abc import Awaitable
 from typing import Any, Final
 
 import msgspec
@@ -48,6 +47,8 @@ COLLECTION: Final = JobKind(
     is_standing=True,
 )
 
+# An outage or a damaged cell.
+_FAILURES: Final = PennCloudError, msgspec.MsgspecError, ValueError
 _DoneMark = Record[tuple[int, str], Done]
 
 
@@ -102,17 +103,12 @@ class GarbageCollector:
 
     async def _try(self, step: Awaitable[object]) -> bool:
         """Run one collection step, recording any error. Return whether it succeeded."""
-        with self._noting_errors():
-            await step
-            return True
-        return False
-
-    @contextmanager
-    def _noting_errors(self) -> Iterator[None]:
         try:
-            yield
-        except (PennCloudError, msgspec.MsgspecError, ValueError) as error:
+            await step
+        except _FAILURES as error:
             self._errors.append(error)
+            return False
+        return True
 
     async def _collect_queue_items(self, row: Row) -> None:
         """Release the message bodies of finished queue items whose completion records have expired."""
@@ -120,8 +116,10 @@ class GarbageCollector:
         async for page in row.pages(DONE.to_start_of(valid)):
             by_message: dict[str, list[_DoneMark]] = {}
             for mark in page:
-                with self._noting_errors():
+                try:
                     by_message.setdefault(mark.value.message_id, []).append(mark)
+                except _FAILURES as error:
+                    self._errors.append(error)
             for message_id, marks in by_message.items():
                 await self._try(self._release_queue_items(row, message_id, marks))
         await delete_old_tombstones(row, self._environment.now())
