@@ -125,7 +125,8 @@ class _Trial:
 
     def read(self, world: World) -> None:
         actions.prepare(world, self._case)()
-        for state in (REPEATED, CHANGED):
+        # What refuses the request, such as an archived channel, may also refuse the change.
+        for state in (REPEATED,) if self._case.is_refused else (REPEATED, CHANGED):
             for _ in range(self._count):
                 if state == CHANGED:
                     actions.change(world, self._case)

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import multiprocessing
 import pickle
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from itertools import count
 from pathlib import Path
 
 from attrs import evolve
 
+from bench.directories import temporary_directory
 from bench.features.contents import Contents
 from bench.features.growers import GROWERS, Grower, Site
 from bench.features.metered_table import MeteredTable
@@ -45,20 +47,28 @@ _DAILY_USE = [
 
 
 def build(dimensions: Sequence[str], seed: int, keep: Path | None) -> dict[str, World]:
-    """Return the usual world and those of the dimensions. Those in the directory `keep` are reused."""
-    worlds: dict[str, World] = {}
-    for size in (USUAL, *dimensions):
-        path = keep / f"{size}-{seed}.pickle" if keep else None
-        if path and path.exists():
-            with path.open("rb") as file:
-                worlds[size] = _Loader(file).load()
-            continue
-        start_s = time.process_time()
-        worlds[size] = _usual(seed) if size == USUAL else _larger(worlds[USUAL], size, seed)
-        print(f"built {size} in {time.process_time() - start_s:.0f} s", file=sys.stderr)
-        if path:
-            _save(worlds[size], path)
-    return worlds
+    """Return the usual world and those of the dimensions. Those in the directory `keep` are reused.
+
+    Another process builds them, because the gaps that this leaves in memory would slow down each fork.
+    """
+    with temporary_directory() as scratch:
+        paths = {x: Path(keep or scratch, f"{x}-{seed}.pickle") for x in (USUAL, *dimensions)}
+        builder = multiprocessing.get_context("fork").Process(
+            target=_add_missing, args=(paths, seed)
+        )
+        builder.start()
+        builder.join()
+        if builder.exitcode:
+            raise SystemExit("A cloud could not be built.")
+        return {size: _load(path) for size, path in paths.items()}
+
+
+def _add_missing(paths: Mapping[str, Path], seed: int) -> None:
+    for size, path in paths.items():
+        if not path.exists():
+            start_s = time.process_time()
+            _save(_usual(seed) if size == USUAL else _larger(_load(paths[USUAL]), size, seed), path)
+            print(f"built {size} in {time.process_time() - start_s:.0f} s", file=sys.stderr)
 
 
 def _usual(seed: int) -> World:
@@ -112,6 +122,11 @@ def _grow(original: World, seed: int, numbers: dict[Grower, range]) -> World:
     world.present = evolve(world.present, time_s=world.present.time_s + servers.clock_error_s)
     world.servers = world.earlier = None
     return world
+
+
+def _load(path: Path) -> World:
+    with path.open("rb") as file:
+        return _Loader(file).load()
 
 
 def _save(world: World, path: Path) -> None:
