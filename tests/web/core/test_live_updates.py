@@ -137,6 +137,7 @@ class LiveUpdateTests(FilesCase):
                 each.events()
             requests = self.table.record(READS)
             change(f"change-{count}")
+            self.clock.advance(0)
             reads.append(len(requests))
             self.assertEqual([each.events() for each in listeners], [[topic]] * count)
         self.assertEqual(reads[0], reads[1])
