@@ -20,6 +20,7 @@ from penncloud.services.notifications.announcer import (
 )
 from penncloud.services.notifications.choices import BadSettings, quiet_end
 from penncloud.store.table import Unavailable
+from tests.harness.memory_table import WRITES
 from tests.services.notification_case import NotificationCase, send_mail
 
 
@@ -43,10 +44,19 @@ class ListTests(NotificationCase):
     def test_a_flood_is_bounded_and_keeps_other_kinds(self):
         self.add("first")
         self.wait(1)
-        for number in range(MAX_NOTIFICATIONS + 1):
+        for number in range(MAX_NOTIFICATIONS + 10):
             self.add(f"{number:03}", "flood")
+            self.assertLessEqual(self.news().counts["memos"], MAX_NOTIFICATIONS)
         self.assertEqual(self.news().counts["memos"], MAX_NOTIFICATIONS)
-        self.assertEqual(self.texts()[-2:], ["002", "first"])
+        self.assertEqual(self.texts()[-2:], ["011", "first"])
+
+    def test_a_full_list_makes_room_for_several_additions_at_once(self):
+        for number in range(MAX_NOTIFICATIONS):
+            self.add(f"old {number}")
+        writes = self.table.record(WRITES)
+        for number in range(22):
+            self.add(f"new {number}")
+        self.assertEqual(len(writes), 22 + 2)
 
     def test_a_long_text_becomes_a_short_line(self):
         self.add("a\n b" + "c" * 1000)

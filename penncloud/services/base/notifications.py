@@ -533,12 +533,15 @@ def _newest_first(notifications: Iterable[Notification]) -> list[Notification]:
 def _surplus(found: list[Notification]) -> list[Notification]:
     """Return the notifications to drop to stay within `MAX_NOTIFICATIONS`.
 
-    They are the oldest of the most frequent kind, so that a flood does not push out other kinds.
+    They are the oldest of the most frequent kind, so that a flood does not push out other kinds. A tenth of
+    that kind goes with them. Otherwise each addition to a full list would read all of it, and write twice.
     """
+    if len(found) <= MAX_NOTIFICATIONS:
+        return []
     kinds = Counter(each.kind for each in found)
-    frequent = max(kinds, key=kinds.__getitem__, default="")
+    frequent = max(kinds, key=kinds.__getitem__)
     oldest_first = [each for each in reversed(_newest_first(found)) if each.kind == frequent]
-    return oldest_first[: max(0, len(found) - MAX_NOTIFICATIONS)]
+    return oldest_first[: len(found) - MAX_NOTIFICATIONS + len(oldest_first) // 10]
 
 
 def _remember(old: Sequence[bytes] | None, keys: set[str]) -> list[bytes]:
