@@ -15,6 +15,7 @@ from penncloud.store.wire.limits import MAX_STAMP_ROWS
 from penncloud.web.chat import _offline as chat_copies
 from penncloud.web.mail._offline import KEPT_DAYS, MailCopies
 from tests.harness.costs import count_reads
+from tests.harness.memory_table import SCANS
 from tests.tiers import second_tier
 from tests.web.api.case import DAY_S
 from tests.web.offline_case import ID, OfflineCase
@@ -126,6 +127,20 @@ class ChangesTests(OfflineCase):
         await self.update()
         kept = [name for name in "abcd" if f"/chat/c/{name * 3}" in self.places()]
         self.assertEqual(kept, ["a", "d"])
+
+    async def test_a_message_makes_the_listing_read_only_its_channel(self):
+        self.patch(chat_copies, "MAX_CHANNELS", 2)
+        costs = []
+        for numbers in (range(3), range(3, 12)):
+            for number in numbers:
+                await self.ada.call("POST", "/chat/channels", {"name": f"room{number}"})
+            for _ in range(4):
+                self.now += 60
+                await self.ada.call("POST", "/chat/channels/room0/messages", {"text": "Hi"})
+                scans = self.cloud.table.record(SCANS)
+                await self.browser.get("/offline/items")
+            costs.append(sum(each.row.startswith(b"chat/") for each in scans))
+        self.assertEqual(costs[0], costs[1])
 
     async def test_address_book_sends_only_changed_rows(self):
         added = [await self.ada.call("POST", CONTACTS, {"full_name": x}) for x in ("Al", "Bo")]

@@ -9,9 +9,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import AsyncIterator, Sequence
+from operator import attrgetter
 from typing import Any, Final
 
-from attrs import frozen
+from attrs import field, frozen
 from msgspec import Struct
 
 from penncloud.services.base.concurrency import gather
@@ -93,11 +94,12 @@ class Post(Struct, frozen=True):
         return Changes(f"{self.message.id}_{match[2]}", (self.message,), stamp=self.stamp)
 
 
+@frozen
 class History:
     """Reads the messages of one channel; see `Access.history`. The methods raise Unavailable."""
 
-    def __init__(self, row: ReadOnlyRow) -> None:
-        self._row = row
+    # Compared by its name, so that a history can be the key of a cache.
+    _row: ReadOnlyRow = field(eq=attrgetter("name"))
 
     async def get(self, message_id: str) -> Message:
         """Return a message or a reply. Raises NoSuchMessage."""

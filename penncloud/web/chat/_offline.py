@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from penncloud.services.base.concurrency import gather_limited
 from penncloud.services.chat.channels.lists import Listed
+from penncloud.services.chat.history import History
 from penncloud.services.chat.model import Channel
 from penncloud.web.chat._frame import Title
 from penncloud.web.chat._rendering import people_of
@@ -24,7 +24,7 @@ _OF_LIST: Final = ("/chat/browse", "/chat/c", "/chat/with", "/chat/threads", "/c
 class ChatCopies(Pages):
     async def items(self, request: WebRequest) -> list[OfflineItem]:
         kept = await self._kept(request.login.name)
-        positions = await gather_limited(8, (each.access.history.position() for each in kept))
+        positions = await self._cloud.reads.map(History.position, (x.access.history for x in kept))
         items = [OfflineItem("", [(each.channel, each.unread) for each in kept], _OF_LIST)]
         for each, position in zip(kept, positions, strict=True):
             channel = each.channel
@@ -60,7 +60,7 @@ class ChatCopies(Pages):
         listed = [each for each in await self._cloud.chat.lists.of(user) if each.is_shown]
         if len(listed) <= MAX_CHANNELS:
             return listed
-        times = await gather_limited(8, map(_last_activity, listed))
+        times = await self._cloud.reads.map(_last_activity, (x.access.history for x in listed))
         ranked = sorted(
             zip(listed, times, strict=True), key=lambda x: (x[0].level == "muted", -x[1])
         )
@@ -72,7 +72,7 @@ class ChatCopies(Pages):
         return [each.text if each.others else f"#{each.text}" for each in titles]
 
 
-async def _last_activity(listed: Listed) -> float:
+async def _last_activity(history: History) -> float:
     """Return the Unix time of a channel's newest message, or 0 if it has none."""
-    page = await listed.access.history.latest(limit=1)
+    page = await history.latest(limit=1)
     return max((each.sent for each in page.messages), default=0.0)
