@@ -186,7 +186,7 @@ class Command(Way):
             servers.cloud, directory=servers.cloud.directory, finish=servers.wait
         )
         self._arguments = connector.parse(*shlex.split(words))
-        self._arguments.data = "."  # not the directory of a real cloud
+        self._arguments.data = "missing"  # not the directory of a real cloud
 
     def finish(self) -> Answer:
         output, errors = TextIOWrapper(BytesIO(), write_through=True), StringIO()
