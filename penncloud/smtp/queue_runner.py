@@ -121,7 +121,7 @@ class _Waiting(NamedTuple):
 
 @define(eq=False)
 class _Shared:
-    """What the active items of one message share. Each keeps the body alive, so releases can wait for it."""
+    """The shared state of one message's active items. The last of them releases the body for all."""
 
     message: StoredMessage
     items: int = 0
@@ -343,7 +343,7 @@ class QueueRunner:
                 await self._bodies.release_done(message_id, *finished)
 
     async def _claim(self, waiting: _Waiting) -> Claimed | None:
-        """Claim an item. A failure counts as one of its shard's scan, so that the whole shard backs off."""
+        """Claim an item. If the store fails, the next scan reports the error, and the shard backs off."""
         try:
             return await self._queue.claim(waiting.item, waiting.version)
         except Exception as error:  # noqa: BLE001 - `_scan` raises it

@@ -37,7 +37,7 @@ _PROBE_TIMEOUTS = Timeouts(connect=10, greeting=20, command=20)
 
 
 class _Route(NamedTuple):
-    """What decides the servers and the security for a message. `domain` is empty with a smart host."""
+    """Messages with the same route can share a connection. `domain` is empty with a smart host."""
 
     domain: str
     config: Smtp
