@@ -38,7 +38,7 @@ from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.tree.cells import if_unchanged, new_id
 from penncloud.services.files.tree.document_marks import MARKS, MOVES, Mark
-from penncloud.services.files.tree.entries import FilesError, NoSuchEntry
+from penncloud.services.files.tree.entries import Entry, FilesError, Folder, NoSuchEntry
 from penncloud.services.formats.readings import Reading, readings_of
 from penncloud.services.identity.quotas import QuotaExceeded
 
@@ -68,7 +68,14 @@ class Documents:
         self, visitor: Visitor, address: Address, *, as_text: bool = True
     ) -> Document[Read]:
         """Return the document of a file, which is created if necessary. The file does not change."""
-        folder, file = await visitor.find(self.trees, address)
+        found = await visitor.find(self.trees, address)
+        return await self.open_found(visitor, address, found, as_text=as_text)
+
+    async def open_found(
+        self, visitor: Visitor, address: Address, found: tuple[Folder, Entry], *, as_text: bool
+    ) -> Document[Read]:
+        """Like `open_file`, with what `Visitor.find` has just returned."""
+        folder, file = found
         document_id = await self.ensure(address, as_text=as_text)
         author = await visitor.identify(self.trees)
         return Document(

@@ -171,7 +171,12 @@ def _is_valid(operation: Operation) -> bool:
 
 
 def extents_of(outlines: Iterable[model.SheetOutline]) -> tuple[Extent, ...]:
-    return tuple(Extent(x.id, x.name, x.rows, x.columns, x.cells, _is_bare(x)) for x in outlines)
+    return tuple(
+        Extent(
+            id=x.id, name=x.name, rows=x.rows, columns=x.columns, cells=x.cells, is_bare=_is_bare(x)
+        )
+        for x in outlines
+    )
 
 
 def _is_bare(sheet: model.SheetOutline) -> bool:

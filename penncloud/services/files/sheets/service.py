@@ -69,8 +69,8 @@ KEPT_S: Final = 7 * 86_400.0
 _MAX_STEPS: Final = 20
 _MAX_READS: Final = 5
 _LONGEST_PAUSE_S: Final = 3600.0
-# The job pauses between two saves in proportion to their work, which then takes about 1% of a core.
-_CELLS_PER_PAUSE_S: Final = 2000
+# The job pauses between two saves in proportion to their work. With indexing, they take about 1% of a core.
+_CELLS_PER_PAUSE_S: Final = 1000
 _MAX_PAUSE_S: Final = 120.0
 _LOG_CACHE_BYTES: Final = 8 * 1024 * 1024
 _OUTLINE_CACHE_BYTES: Final = 2 * 1024 * 1024
@@ -120,8 +120,9 @@ class Sheets:
 
     async def open_file(self, visitor: Visitor, address: Address) -> Document[Read]:
         """Return the document of a spreadsheet. The file is not parsed, and does not change."""
-        _kind((await visitor.find(self.trees, address))[1])
-        return await self._documents.open_file(visitor, address, as_text=False)
+        folder, file = await visitor.find(self.trees, address)
+        _kind(file)
+        return await self._documents.open_found(visitor, address, (folder, file), as_text=False)
 
     def turn(self, document_id: str, work: str) -> AbstractAsyncContextManager[bool]:
         """Return this process's lock for one kind of work on a spreadsheet."""

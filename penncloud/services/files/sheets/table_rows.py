@@ -53,7 +53,7 @@ def extending_tables(sheet: SheetOutline, appended: SetCells) -> list[Operation]
             operations += [ExtendTable(sheet.id, "rows", area, True, table.name), extension]
             formulas = _formulas(sheet, table, None, extension, range(bottom + 1, max(rows) + 1))
             if cells := [x for x in formulas if x[:2] not in filled]:
-                operations.append(SetCells(sheet.id, cells))
+                operations.append(SetCells(sheet.id, [*cells]))
     return operations
 
 

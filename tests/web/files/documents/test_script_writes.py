@@ -122,7 +122,7 @@ class CostTests(ScriptCase):
         self.assertEqual(len(calls), 1)
 
     def test_a_large_file_is_saved_less_often(self):
-        self.put(b"a,b,c,d,e,f,g,h,i,j\n" * 8000)
+        self.put(b"a,b,c,d,e,f,g,h,i,j\n" * 4000)
         self.begin()
         self.append("next")
         self.run_jobs_after(30)
