@@ -29,7 +29,7 @@ from twisted.python.failure import Failure
 from penncloud.platform.environment import Environment
 from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.concurrency import TaskPool, both
-from penncloud.services.base.follower import RETRY_S, DueRead, Follower
+from penncloud.services.base.follower import DueRead, Follower
 from penncloud.services.base.records import Record
 from penncloud.services.base.rights import Read
 from penncloud.services.files.home.places import Place, Places
@@ -55,8 +55,10 @@ _OWNER_INTERVAL_S: Final = 0.5
 # Each takes two of `MAX_WATCHES`.
 MAX_OWNERS: Final = 2000
 _READS_AT_ONCE: Final = 32
-# The pause after notifying a client of a change in a share. Its sync then takes about half of that.
-NOTIFICATION_PAUSE_S: Final = 0.01
+# The average time between two clients' notifications of a change in a share. A sync takes about half of it.
+NOTIFICATION_PAUSE_S: Final = 0.008
+# After a delay, the pauses are left out until so much time is made up for.
+_CATCH_UP_S: Final = 0.05
 # The clients of all workers read from the same store, which can keep up with this many at full pace.
 _WORKERS_AT_FULL_PACE: Final = 2
 
@@ -150,6 +152,8 @@ class _Pacer:
             Deferred.fromCoroutine(self._run())
 
     async def _run(self) -> None:
+        clock = self._environment.reactor
+        next_s = clock.seconds()
         while self._waiting:
             owner = next(iter(self._waiting))
             users = self._waiting.pop(owner)
@@ -159,7 +163,9 @@ class _Pacer:
                 self._waiting[owner] = users
             if user.listeners:
                 user.follower.read_soon()
-                await deferLater(self._environment.reactor, self._pause_s * len(user.listeners))
+                next_s = max(next_s, clock.seconds() - _CATCH_UP_S)
+                next_s += self._pause_s * len(user.listeners)
+                await deferLater(clock, max(0.0, next_s - clock.seconds()))
                 await self._environment.give_way()
         self._is_running = False
 
@@ -238,14 +244,14 @@ class _User:
     async def _read_own(self) -> None:
         own, self._has_own_changes = self._places.own, False
         try:
-            root, mounts = await both(own.root(), own.mounts())
+            root, sharers = await both(own.root(), self._places.sharers())
         except BaseException:
             self._has_own_changes = True
             raise
         self._own_etag = root.etag
         if not self.follower.is_stopped:
             # Before the shares are read, so that no change falls in between.
-            self._follow(mounts)
+            self._follow({each: owner for owner, ids in sharers for each in ids})
 
     def _follow(self, mounts: Mapping[str, str]) -> None:
         for entry_id, owner in sorted(mounts.items() - self._mounts.items()):
@@ -272,21 +278,11 @@ class _User:
         self.follower.read_soon(min(expiries, default=math.inf) - now())
 
     async def _check_access(self, mounts: Mapping[str, str]) -> None:
-        if await self._lacks_memberships(mounts):
-            self._outdated.update(mounts)
-            self.follower.read_soon(RETRY_S)
         found = await self._places.read_shared(mounts)
         for entry_id, owner in mounts.items():
             share = _Share(*found[entry_id]) if entry_id in found else None
             grantees = [x.grantee for x in share.place.access.grants] if share else [self.name]
             self._shares[entry_id], self._causes[entry_id] = share, {owner, *grantees}
-
-    async def _lacks_memberships(self, mounts: Mapping[str, str]) -> bool:
-        """Return whether the index of memberships, by which grants are found, still lacks a group."""
-        grantees = (x for key, owner in mounts.items() for x in self._owners.grantees(owner, key))
-        joined = {each.name for each in grantees if self.name in each.members}
-        groups = self._trees.storage.common.groups
-        return bool(joined) and not joined.issubset(await groups.candidates(self.name))
 
 
 class _State(NamedTuple):
@@ -431,11 +427,6 @@ class _Owners:
     @property
     def are_too_many(self) -> bool:
         return len(self._owners) > self._limit
-
-    def grantees(self, name: str, entry_id: str) -> list[GroupState]:
-        """Return the groups with which an owner shares an entry, as far as they have been read."""
-        state = self._owners[name].states.get(entry_id)
-        return [x for x in state.groups.values() if x.name in state.grants] if state else []
 
     def add(self, name: str, entry_id: str, user: _User) -> None:
         if name not in self._owners:

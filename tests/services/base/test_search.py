@@ -282,7 +282,7 @@ class MessageTests(SearchCase):
         self.assertLessEqual(large["requests"], small["requests"] + 1)
         self.assertLessEqual(large["cells"], small["cells"] + 1)
 
-    def test_a_channel_takes_four_reads(self):
+    def test_a_channel_takes_four_reads_and_later_fewer(self):
         def requests(names):
             for name in names:
                 self.create(name)
@@ -293,7 +293,10 @@ class MessageTests(SearchCase):
             return self.table.cost["requests"]
 
         few = requests(["a"])
-        self.assertEqual(requests([f"c{n}" for n in range(10)]) - few, 40)
+        # The second search also validates what the first one has read, with two requests.
+        self.assertEqual(requests([f"c{n}" for n in range(10)]) - few, 40 + 2)
+        requests([])
+        self.assertLess(requests([]) - few, 20)
 
 
 class PeopleTests(SearchCase):

@@ -375,19 +375,16 @@ class TeamTests(PushCase):
         self.do(GROUP_ROW.open(self.table).put(GROUPS["staff"], unrecorded))
         self.assertEqual(self.told(), [0, 1])
 
-    def test_share_with_a_new_group_is_told_when_the_index_has_caught_up(self):
+    def test_share_with_a_new_group_is_told_before_the_index_has_caught_up(self):
         self.grow(1)
         folder = self.do(self.cloud.files.home("bob").create_folder(ROOT, "Songs"))
         shares = self.cloud.files.shares("bob")
         self.do(shares.share(folder, "user0", can_edit=False))
         self.do(shares.share(folder, "choir", can_edit=True, is_group=True))
         self.told()
-        outage = self.table.refuse(WRITES, lambda request: request.row == b"memberships")
+        self.table.refuse(WRITES, lambda request: request.row == b"memberships")
         self.do(self.groups.add("choir", "user0"))
-        self.told(5)
-        outage.stop()
-        self.do(self.groups.follow("choir"))
-        self.assertEqual(self.told(), [0])
+        self.assertEqual(self.told(5), [0])
 
     def test_clients_are_told_one_after_the_other_and_delay_no_other_share(self):
         self.grow(8)
