@@ -11,7 +11,7 @@ import re
 import smtplib
 from base64 import b64decode, b64encode
 from pathlib import Path
-from urllib.parse import urlencode
+from urllib.parse import urlencode, urlsplit
 
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
@@ -325,6 +325,15 @@ class PostgresJourney(Journey):
         self.assertIn("Hello", manager.submit("Get started", new=PASSWORD, again=PASSWORD))
         manager.go("/account/groups/choir")
         self.assertIn("Tamsin Okoye", manager.submit("Add", members="tamsin"))
+
+    def use_calls(self):
+        [host] = self.users("cosima")
+        room = urlsplit(host.call("/call/rooms")["url"]).path
+        host.go(room)
+        first, second = (host.call(f"{room}/sync", secret=x * 16, known={}) for x in "ab")
+        host.call(f"{room}/signal", secret="b" * 16, to=first["id"], text="offer")
+        signals = host.call(f"{room}/sync", secret="a" * 16, known={})["signals"]
+        self.assertEqual(signals[second["id"]]["text"], "offer")
 
     def use_lists(self):
         mira, otto = self.users("mirabel", "ottokar")

@@ -169,7 +169,6 @@ class MailTests(RelayCase):
             "twisted.mail.smtp:ESMTPClient.esmtpState_ehlo",
             "twisted.mail.smtp:SMTPClient.lineReceived",
             "twisted.mail.smtp:SMTPClient.smtpState_toOrData",
-            "twisted.mail.smtp:SMTPClient.smtpState_msgSent",
         )
 
     async def test_twisted_mail_logs_in_over_verified_tls_and_receives(self):

@@ -13,9 +13,9 @@ from penncloud.smtp.outgoing import OutgoingContent
 from penncloud.smtp.stored_message import StoredMessage
 from tests.harness.memory_table import READS, WRITES
 from tests.smtp.forwarding_case import DAY_S, MODERN
+from tests.smtp.list_case import ANN, KIM, ListCase, post, read
 from tests.smtp.outbound_fixtures import FakeRelay, RunnerCase
 from tests.smtp.sample_messages import signed
-from tests.smtp.test_lists import ANN, KIM, ListCase, post, read
 
 SUBSCRIBERS = [ANN, KIM, *(f"p{number}@d{number % 3}.org" for number in range(88))]
 

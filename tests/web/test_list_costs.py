@@ -8,6 +8,7 @@ import re
 from penncloud.services.base.jobs import administration as job_administration
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.rights import SYSTEM
+from penncloud.services.files.home import sorting
 from penncloud.services.files.home.favourites import Favourites
 from penncloud.services.files.tree.entries import ROOT, Item
 from penncloud.services.leaving.deletions import LATE_ROUND_S
@@ -67,6 +68,8 @@ class FileListTests(CostCase):
             (_search, "_MAX_RECENT"),
             (_trash, "_PAGE_ENTRIES"),
             (_shares, "_PAGE_ENTRIES"),
+            (sorting, "MAX_BY_TIME_TAKEN"),
+            (sorting, "_BLOCK_ENTRIES"),
         ):
             self.patch(module, name, PAGE)
         await self.cloud.accounts.create("bob", PASSWORD)

@@ -33,7 +33,7 @@ class TypedFieldsTests(ClientCase):
 
     async def test_a_refused_list_is_kept_as_it_was_typed(self):
         for members, reason in (
-            ("ada; grace@c.test", "“grace@c.test” is not an address in a domain of this cloud"),
+            ("ada; grase@b.test", "There is no account grase"),
             ("Grace, Ada (ada@a.test)", "one person or several"),
         ):
             answer = await self.address("group", "board", members)

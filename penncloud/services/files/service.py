@@ -44,8 +44,10 @@ from penncloud.services.files.tree.rows import CLEANUP, FILES
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.waiting_edits import WaitingEdits
 from penncloud.services.files.word.rows import delete_old_sessions
+from penncloud.services.files.writing.space import Space
 from penncloud.services.files.writing.uploads import Uploads
 from penncloud.services.identity.accounts import Account
+from penncloud.services.identity.quotas import Usage
 
 
 @frozen
@@ -84,6 +86,18 @@ class Files:
 
     async def held_locks(self, owner: str) -> Sequence[Lock]:
         return await self.trees.locks(owner).all()
+
+    async def without_locks(self, owners: Sequence[str]) -> set[str]:
+        """Return those of the owners whose files have no locks."""
+        locks = await self.trees.reads.map(self.held_locks, owners)
+        return {owner for owner, found in zip(owners, locks, strict=True) if not found}
+
+    async def room_of_each(self, owners: Sequence[str]) -> dict[str, Usage]:
+        """Return `Space.room` by owner."""
+        return dict(zip(owners, await self.trees.reads.map(self._room_of, owners), strict=True))
+
+    async def _room_of(self, owner: str) -> Usage:
+        return await Space(self.trees.tree(owner)).room()
 
     def as_owner(self, owner: str, actor: str = "") -> Tree[Manage]:
         """Return access to an owner's files with all permissions. See `Trees.as_owner`."""

@@ -150,10 +150,13 @@ class Delegation:
 
     # -- the end of access -------------------------------------------------------------------------
 
-    async def remove(self, owner: str, user: str) -> None:
-        if await self._end(owner, lambda each: each.user == user):
-            await self._common.audit.record(owner, "stop delegating mail", f"{owner} to {user}")
-            await self._return_withheld(self._mailbox(owner))
+    async def remove(self, owner: str, user: str) -> bool:
+        """End the access of a user. Return whether they were a delegate."""
+        if not await self._end(owner, lambda each: each.user == user):
+            return False
+        await self._common.audit.record(owner, "stop delegating mail", f"{owner} to {user}")
+        await self._return_withheld(self._mailbox(owner))
+        return True
 
     async def revocable(self, owner: str) -> list[Revocable]:
         return [

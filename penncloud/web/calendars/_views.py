@@ -15,7 +15,7 @@ from penncloud.services.calendars.view import BusyTimes, CalendarView
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.group_changes import NO_STAMP, AccessStamp
 from penncloud.services.identity.logins.sessions import Session
-from penncloud.services.identity.rows import USER_ROWS
+from penncloud.services.identity.rows import USER_ROWS, is_guest
 from penncloud.web.calendars._attendees import rooms_by_address
 from penncloud.web.calendars._listing import EventLists, version_of
 from penncloud.web.calendars._sidebar import Sidebar
@@ -37,6 +37,8 @@ VIEWS: Final = {
 _VIEW_COOKIE: Final = "penncloud_calendar"
 _DAY_COOKIE: Final = "penncloud_calendar_day"
 _DAYS: Final = {"day": 1, "week": 7, "agenda": 30}
+# A user's calendars, and the titles of the rooms by address.
+type _Sources = tuple[list[CalendarView[BusyTimes]], dict[str, str]]
 
 
 def _days(view: str, day: date) -> tuple[date, date]:
@@ -63,6 +65,10 @@ def _offset_text(now: datetime) -> str:
 def mount(app: Application, context: WebContext) -> None:
     events = EventLists(context)
 
+    async def read_sources(_with_birthdays: bool, user: str) -> _Sources:
+        rooms = {} if is_guest(user) else await rooms_by_address(context)
+        return await context.cloud.calendars.of(user), rooms
+
     @app.route("/calendar", guests=True)
     async def show(request: WebRequest) -> bytes:
         if request.query.text("view", "") == "tasks":
@@ -73,7 +79,10 @@ def mount(app: Application, context: WebContext) -> None:
         view = view if view in VIEWS else "week"
         left_at = "" if request.query.text("view", "") else request.cookie(_DAY_COOKIE)
         day = read_day(request.query.text("date", left_at)) or now.date()
-        calendars = await context.cloud.calendars.of(request.login.name)
+        # Cached together, so that one request validates both.
+        [(calendars, rooms)] = await context.cloud.reads.map(
+            read_sources, [request.login.name], context.cloud.parts.is_on("contacts")
+        )
         shows_tasks = view in ("day", "week") and not request.login.is_guest
         today = now.date() if shows_tasks else None
         listing = await events.between(calendars, *_days(view, day), zone, today)
@@ -87,7 +96,6 @@ def mount(app: Application, context: WebContext) -> None:
             "version": version_of(calendars),
             "events": [*(each.for_grid for each in listing.events), *tasks],
         }
-        rooms = {} if request.login.is_guest else await rooms_by_address(context)
         previous, following = _neighbours(view, day)
         return await context.long_page(
             request,

@@ -173,10 +173,11 @@ async def set_delegate(call: Call, user: Name, body: DelegateEnd) -> DelegateInf
     return _info(await delegation.grant(call.user, call.name(user), until, call.rights.account))
 
 
-@_changes_api.route("DELETE", "/mail/delegates/{user}")
+@_changes_api.route("DELETE", "/mail/delegates/{user}", Refusal(404, "no_such_delegate", NoSuchEntry))
 async def remove_delegate(call: Call, user: Name) -> None:
     """End a delegate's access now."""
-    await call.cloud.mail.delegation.remove(call.user, call.name(user))
+    if not await call.cloud.mail.delegation.remove(call.user, call.name(user)):
+        raise NoSuchEntry(f"“{user}” is not your delegate")
 
 
 @_api.route("GET", "/mail/delegate-actions", items="actions")

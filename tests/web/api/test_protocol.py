@@ -56,7 +56,7 @@ class ErrorTests(ApiCase):
         for endpoint in self.frontend.context.endpoints:
             if endpoint.variables and endpoint.method in ("GET", "DELETE"):
                 names = dict.fromkeys(endpoint.variables, "nonsense")
-                path = endpoint.path.format_map(names | {"uid": "1"})
+                path = endpoint.path.format_map(names | {"uid": "1", "index": "1"})
                 if path.endswith(("/events", "/busy-times")) or path.startswith("/busy-times"):
                     path += "?start=2026-01-01&end=2026-02-01"
                 declared = [(each.status, each.code) for each in endpoint.refusals]

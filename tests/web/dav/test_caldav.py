@@ -3,7 +3,7 @@
 from penncloud.services.calendars.calendars import busy_item
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.collections.collections import MAX_OBJECT_BYTES, Header, batches
-from penncloud.web.dav.homes import reports, tree
+from penncloud.web.dav.homes import tree
 from tests.harness.memory_table import READS
 from tests.harness.unknown_fields import add_unknown_fields, structs_without_unknown
 from tests.web.dav.client import DAV, properties, statuses
@@ -203,8 +203,7 @@ class SyncTests(CalendarCase):
         self.assertEqual(data.encode(), event("a"))
 
     async def test_changes_come_in_pages_and_with_limits(self):
-        for module in (reports, tree):
-            self.patch(module, "PAGE_CELLS", 2)
+        self.patch(tree.Folder, "page_size", 2)
         await self.put(**{name: event(name) for name in "abcdef"})
         await self.check(204, "DELETE", f"{DEFAULT}f")
         self.assertEqual(len(await self.find(DEFAULT, "<getetag/>", "1")), 1 + 5)

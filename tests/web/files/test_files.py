@@ -18,6 +18,7 @@ from twisted.internet.task import deferLater
 from zope.interface import implementer
 
 from penncloud.platform.config import Http
+from penncloud.services.base import blobs
 from penncloud.services.base.blobs import CHUNK_BYTES
 from penncloud.services.files.tree.entries import ROOT
 from penncloud.store.server.space import SMALL_BYTES
@@ -321,6 +322,7 @@ class Uploads(FilesCase):
 
     async def test_memory_stays_flat(self) -> None:
         """While the store does not respond, the connection is paused and uses little memory."""
+        self.patch(blobs, "_CHUNKS_PER_WRITER", 4)
         self.table.hold = lambda row: row.startswith(b"blob/")
         raw = await self._begin_put("f", 8 * CHUNK_BYTES)
         await self._until(lambda: any(each.requests for each in self.frontend.site.channels))

@@ -74,9 +74,9 @@ class KeptAnswerTests(TeamCase):
             self.now += 1
 
     async def test_page_shows_a_changed_file(self):
-        self.assertIn("a.txt 1 B", await self.page())
+        self.assertIn("a.txt sam 1 B", await self.page())
         await self.sam.create_file(self.docs.id, "a.txt", b"22", overwrite=True)
-        self.assertIn("a.txt 2 B", await self.page())
+        self.assertIn("a.txt sam 2 B", await self.page())
 
     async def test_page_ends_with_the_share(self):
         await self.page()

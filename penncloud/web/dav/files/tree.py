@@ -17,7 +17,6 @@ from penncloud.services.files.home.latest import with_edits, with_script_values
 from penncloud.services.files.home.places import Shared
 from penncloud.services.files.home.team_lookups import Found, find_in_team, find_team_folders
 from penncloud.services.files.home.transfer_records import StillRunning
-from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.tree.entries import (
     FAVOURITE,
     Changed,
@@ -202,12 +201,8 @@ class DavFiles(ResourceTree[File]):
         if QUOTA_AVAILABLE in names or QUOTA_USED in names:
             usages = {each.place.tree.user: each.room for each in self.teams.values()}
             others = [owner for owner in owners if owner not in usages]
-            rooms = await files.trees.reads.map(_room_of, others, files.trees)
-            usages.update(zip(others, rooms, strict=True))
-        unlocked = set()
-        if LOCKDISCOVERY in names:
-            locks = await files.trees.reads.map(files.held_locks, owners)
-            unlocked = {owner for owner, found in zip(owners, locks, strict=True) if not found}
+            usages.update(await files.room_of_each(others))
+        unlocked = await files.without_locks(owners) if LOCKDISCOVERY in names else set()
         for file in shared:
             self._owners[file.share] = file.entry.owner, usages.get(file.entry.owner)
             file.is_unlocked = file.entry.owner in unlocked
@@ -398,7 +393,3 @@ class DavFiles(ResourceTree[File]):
         """
         entry = file.entry
         return Item(entry.folder, entry.name, entry.version if self.is_conditional else None)
-
-
-async def _room_of(trees: Trees, owner: str) -> Usage:
-    return await Space(trees.tree(owner)).room()

@@ -1,5 +1,6 @@
 """Editors, and what happens to their file."""
 
+import contextlib
 from random import Random
 
 from twisted.internet.defer import Deferred
@@ -12,7 +13,7 @@ from penncloud.services.files.documents.saving import EMPTIED_S, STRETCH_PAUSE_S
 from penncloud.services.files.documents.service import IDLE_S
 from penncloud.services.files.history.versions import GUARDED_S, GUARDED_VERSIONS
 from penncloud.services.files.home.notes import MAX_NOTE_BYTES
-from penncloud.services.files.tree.entries import Item
+from penncloud.services.files.tree.entries import Changed, Item
 from penncloud.store.table import Unavailable
 from tests.harness.memory_table import READS, WRITES
 from tests.web.files.documents.case import DocumentCase
@@ -280,6 +281,16 @@ class FailureTests(DocumentCase):
         upload.callback(None)
         self.check_text("1\ntwo\nthree", ann)
 
+    def append_like_a_sync_app(self, line):
+        """Begin again if a save comes between the download and the upload."""
+        for _ in range(3):
+            file = self.entry()
+            content = self.content(file) + line
+            upload = self.home.create_file(self.folder.id, "a.md", content, replace=file.version)
+            with contextlib.suppress(Changed):
+                return self.do(upload)
+        return self.fail("the file keeps changing")
+
     def test_each_edit_is_there_once_after_random_delays_and_failures(self):
         chance, words = Random(1), ["one", "two"]
         editors = [self.editor("bob", frontend=number % 2) for number in range(4)]
@@ -304,7 +315,7 @@ class FailureTests(DocumentCase):
                 editor.connect()
             if number % 20 == 5:
                 words.append(f"put{number}")
-                self.put(self.content() + f"put{number}\n".encode())
+                self.append_like_a_sync_app(f"put{number}\n".encode())
             if number % 60 == 30:
                 self.renew()
             self.is_spared = False
