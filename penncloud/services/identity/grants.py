@@ -440,7 +440,7 @@ class Grants:
         by_owner = defaultdict(list)
         for owner, key in keys:
             by_owner[owner].append(key)
-        found = {}
+        found: dict[tuple[str, tuple[str, str]], Grant] = {}
         for grants in await gather(self._find_many(feature, *each) for each in by_owner.items()):
             found |= {(x.owner, (x.item, _stored_name(x))): x for x in grants}
         return [found[each] for each in keys if each in found]

@@ -329,7 +329,7 @@ class Places:
         `mounts` is a part of `Tree.mounts`.
         """
         sharers = _by_owner(mounts.items())
-        found = {}
+        found: dict[str, tuple[Place[Read], Entry]] = {}
         for sharer, shared in zip(sharers, await self._of_each(_read_shared, sharers), strict=True):
             # A change must go through the request's view of the table, which then forgets its cells.
             tree = self.trees.tree(sharer.owner, self.own.user)
