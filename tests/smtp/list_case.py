@@ -60,5 +60,3 @@ class ListCase(ForwardingCase):
 
     async def state(self, address):
         return {x.address: x.state for x in await self.list.subscribers("", 100)}.get(address)
-
-

@@ -173,7 +173,9 @@ async def set_delegate(call: Call, user: Name, body: DelegateEnd) -> DelegateInf
     return _info(await delegation.grant(call.user, call.name(user), until, call.rights.account))
 
 
-@_changes_api.route("DELETE", "/mail/delegates/{user}", Refusal(404, "no_such_delegate", NoSuchEntry))
+@_changes_api.route(
+    "DELETE", "/mail/delegates/{user}", Refusal(404, "no_such_delegate", NoSuchEntry)
+)
 async def remove_delegate(call: Call, user: Name) -> None:
     """End a delegate's access now."""
     if not await call.cloud.mail.delegation.remove(call.user, call.name(user)):

@@ -13,6 +13,7 @@ from penncloud.services.files.home.addresses import Address
 from penncloud.services.files.shares.links import NoSuchLink
 from penncloud.services.files.tree.entries import ROOT, FilesError, Item, if_exists, stored_id
 from penncloud.services.identity.guests.recipients import stored_name
+from tests.harness.memory_table import READS
 from tests.web.files.case import HTML, MIDNIGHT, TODAY, TermsCase
 from tests.web.team_case import SHARES
 
@@ -61,6 +62,13 @@ class DialogTests(TermsCase):
             )
         await self.share(path="/docs/a.txt", shareWith="sam")
         self.assertNotIn("still ha", await self.after("/file/share", do="unshare", user="sam"))
+
+    async def test_hidden_members_are_not_read(self):
+        await self.cloud.groups.create("club", members=["sam"])
+        await self.share(shareType=1, shareWith="club")
+        reads = self.table.record(READS)
+        await self.api("ann").call("GET", "/access?path=/docs/a.txt")
+        self.assertNotIn(b"user/sam", [each.row for each in reads])
 
     async def test_members_of_a_foreign_group_stay_hidden(self):
         await self.cloud.groups.create("club", members=["sam"])

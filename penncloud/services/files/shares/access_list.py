@@ -117,8 +117,9 @@ class AccessList:
 
     async def readers(self, among: Collection[str] | None = None) -> list[Reader]:
         """Return the people who can open the entry after logging in, by name. Each takes a few reads."""
-        names, unlisted = await both(self.candidates(), self.unlisted_shares())
+        unlisted = await self.unlisted_shares()
         shares = [each for each in self.shares if each not in unlisted]
+        names = await self._people_of([x for x in self.working_shares if x not in unlisted])
         if among is not None:
             names.intersection_update(among)
         readers = (self._reader(name, shares) for name in sorted(names))
@@ -138,7 +139,11 @@ class AccessList:
 
     async def candidates(self) -> set[str]:
         """Return the names of all `readers`, and possibly some more."""
-        recipients = await gather_limited(_USERS_AT_ONCE, map(self._users_of, self.working_shares))
+        return await self._people_of(self.working_shares)
+
+    async def _people_of(self, shares: Sequence[Share]) -> set[str]:
+        """Return the owner or the team, and the recipients of some shares."""
+        recipients = await gather_limited(_USERS_AT_ONCE, map(self._users_of, shares))
         return set(self.group.members if self.group else [self.owner]).union(*recipients)
 
     async def _users_of(self, share: Share) -> Collection[str]:
