@@ -54,6 +54,9 @@ function completeStyle(name) {
     .replace(/@import url\("([^"]+)"\);/g, (_, target) => completeStyle(resolve(name, target)));
 }
 
+/** Such a style sheet of a library stays a file of its own, beside the files that it names. */
+const hasRelativeUrls = (name) => name.startsWith("vendor/") && /url\(["']?[\w-]+\//.test(read(name));
+
 function convertStyle(name) {
   const source = completeStyle(name);
   if (/@import|url\(["']?\./.test(source)) {
@@ -138,7 +141,7 @@ async function main() {
   for (const name of names) {
     if (/^js\/.*\.js$/.test(name)) {
       modules[name] = keepsModules && isUnchanged(name) ? earlier.modules[name] : await convertModule(name);
-    } else if (name.endsWith(".css")) {
+    } else if (name.endsWith(".css") && !hasRelativeUrls(name)) {
       styles[name] = await convertStyle(name);
     }
   }

@@ -16,7 +16,14 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, Final
 
-from playwright.sync_api import Browser, BrowserContext, Locator, Page, sync_playwright
+from playwright.sync_api import (
+    Browser,
+    BrowserContext,
+    ConsoleMessage,
+    Locator,
+    Page,
+    sync_playwright,
+)
 
 from tests.journeys.accessibility import find_faults
 
@@ -84,12 +91,12 @@ class Visitor:
         self.page: Page = context.new_page()
 
     def _watch(self, page: Page) -> None:
-        page.on("console", lambda message: self._console(message.type, message.text, page.url))
+        page.on("console", lambda message: self._console(message, page.url))
         page.on("pageerror", lambda error: self._note(f"uncaught: {error}", page.url))
 
-    def _console(self, kind: str, text: str, url: str) -> None:
-        if kind == "error":
-            self._note(text, url)
+    def _console(self, message: ConsoleMessage, url: str) -> None:
+        if message.type == "error":
+            self._note(message.text, f"{url} (from {message.location['url']})")
 
     def _note(self, text: str, url: str) -> None:
         if not any(part in text for part in self._ignored):
