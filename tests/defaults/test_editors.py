@@ -21,7 +21,7 @@ class CellTests(SheetCase):
 
     def test_both_store_a_string_as_text_and_remove_the_old_value_from_the_chart(self):
         self.assertEqual(self.accepted("007"), (True, True))
-        content = self.content(self.entry("b.xlsx"))
+        content = self.downloaded("b.xlsx")
         self.assertEqual([row[1] for row in workbooks.values(content)[1:3]], ["007", "007"])
         self.assertEqual(workbooks.unpack(content)["xl/charts/chart1.xml"].count("<c:v>"), 1)
 
