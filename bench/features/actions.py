@@ -29,7 +29,7 @@ _CHANGES: dict[str, tuple[str, Sequence[Thing]]] = {
     "chat": (_MESSAGE, (chat.GENERAL, chat.PRIVATE, chat.GROUP, chat.DIRECT)),
     "calendars": (_EVENT, (calendars.OWN, calendars.SHARED, calendars.GROUP)),
     "contacts": (_CARD, (contacts.BOOK, group_contacts.BOOK)),
-    "forms": (f"POST {forms.PAGE} q-a=$fresh", (forms.OWN, forms.GROUP)),
+    "forms": (f"POST {forms.PAGE} multipart q-a=$fresh&q-file=report", (forms.OWN, forms.GROUP)),
 }
 # The home page, the search and the notifications show all of these.
 _GENERAL_SCOPES = "account", "notifications"

@@ -37,6 +37,8 @@ ONCE, JOBS, REPEATED, CHANGED = "once", "jobs", "repeated", "changed"
 # One sample is enough for slow work.
 _SLOW_MS = 50
 NOISE_MS = 2.5  # Smaller differences mean nothing.
+# A `RowCache` learns the rows of a result from the first read, and keeps the result of the second.
+_WARMING_READS = 2
 _LONGEST_CASE_S = 900  # A pool does not notice that a process has died.
 
 
@@ -124,7 +126,8 @@ class _Trial:
                 return
 
     def read(self, world: World) -> None:
-        actions.prepare(world, self._case)()
+        for _ in range(_WARMING_READS):
+            actions.prepare(world, self._case)()
         # What refuses the request, such as an archived channel, may also refuse the change.
         for state in (REPEATED,) if self._case.is_refused else (REPEATED, CHANGED):
             for _ in range(self._count):

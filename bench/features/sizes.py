@@ -115,7 +115,8 @@ def _grow(original: World, seed: int, numbers: dict[Grower, range]) -> World:
     world.settle()
     use(world)  # The first use may create an index.
     for thing in (files.OWN, files.SHARED, files.TEAM):
-        world.define(thing, sheet_key=world.make(thing, documents.WORKBOOK).json["tip"]["key"])
+        tip = world.make(thing, documents.WORKBOOK).json["tip"]
+        world.define(thing, sheet_key=f"{tip['key']}@{tip['position']}")
         document_history.find_segment(world, thing)
     world.settle()
     world.take_present()

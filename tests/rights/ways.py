@@ -198,9 +198,11 @@ class Editing(Way):
         self._verb, path = request.split()
         headers = _credentials(login, "GET", path).items()
         arguments = lambda: SocketClient(servers, path, headers), 1
-        # The path of a spreadsheet also has the key of its first state.
-        if found := re.search(r"as=sheet&key=(\w+)", path):
-            self._editor = SheetEditor(*arguments, {"position": 0, "key": found[1]})
+        # The path of a spreadsheet also has the key of a state, and its position unless it is the first.
+        if found := re.search(r"as=sheet&key=(\w+)(?:@(\d+))?", path):
+            self._editor = SheetEditor(
+                *arguments, {"position": int(found[2] or 0), "key": found[1]}
+            )
         else:
             self._editor = Editor(*arguments)
         self._exchange(3)
