@@ -108,3 +108,25 @@ test("a connection whose sound stops arriving is replaced, although the browser 
   assert.equal(interruptions, 1);
   await eventually(() => assert.equal(connections.length, 2));
 });
+
+for (const side of ["local", "remote"]) {
+  test(`a connection with a ${side} relay is replaced before the credentials expire`, async (t) => {
+    const { tab } = await openWindow(await signUp(t), { audio: "NotFoundError" });
+    const connections = [];
+    const pair = { selected: true, localCandidateId: "local", remoteCandidateId: "remote" };
+    tab.window.RTCPeerConnection = class extends tab.window.RTCPeerConnection {
+      number = connections.push(this);
+      getReceivers = () => [];
+      getStats = async () => new Map([["pair", pair], [side, { candidateType: "relay" }]]);
+    };
+    const { Link } = await tab.import("js/calls/link.js");
+    tab.window.performance.now = () => 0;
+    const link = new Link(true, { relays: () => [], tracks() {}, receivers: () => 1, changed() {}, interrupted() {} });
+    t.after(() => link.close());
+    await eventually(() => assert.equal(connections.length, 1));
+    tab.window.performance.now = () => 300_000;
+    connections[0].connectionState = "connected";
+    connections[0].dispatchEvent(new Event("connectionstatechange"));
+    await eventually(() => assert.equal(connections.length, 2));
+  });
+}

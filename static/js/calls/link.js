@@ -34,13 +34,14 @@ const MAX_CAMERA_BITRATE = 900_000;
  * @property {() => void} interrupted is called when packets stop arriving
  */
 
-/** @param {RTCPeerConnection} connection */
+/** Return whether either browser uses a relay. @param {RTCPeerConnection} connection */
 async function isRelayed(connection) {
   const report = await connection.getStats();
   // Firefox marks the pair that is in use, and Chromium names it in the transport.
   const pair = [...report.values()].find((each) => each.selected || each.selectedCandidatePairId);
-  const local = report.get((report.get(pair?.selectedCandidatePairId) ?? pair)?.localCandidateId);
-  return local?.candidateType === "relay" || Boolean(local?.relayProtocol);
+  const used = report.get(pair?.selectedCandidatePairId) ?? pair;
+  const ends = [report.get(used?.localCandidateId), report.get(used?.remoteCandidateId)];
+  return ends.some((each) => each?.candidateType === "relay" || each?.relayProtocol);
 }
 
 /** @param {RTCPeerConnection} connection @returns {Promise<number>} */

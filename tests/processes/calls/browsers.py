@@ -181,7 +181,7 @@ class ChromiumWindow(Window):
 
 def _first_uuid(text):
     return f"""crypto.randomUUID = () => {{
-      if (!new Error().stack.includes("CallServer")) return Crypto.prototype.randomUUID.call(crypto);
+      delete crypto.randomUUID;
       return "{text}";
     }}"""
 
