@@ -251,6 +251,7 @@ class CoordinatorNode:
             is_balanced=self.tablet_manager.is_balanced,
             is_regrouping=self._seating.is_regrouping,
             space=self._space,
+            connected={key: each.node for key, each in self._servers.sessions.items()},
         )
 
     def _space(self) -> Space | None:

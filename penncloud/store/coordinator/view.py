@@ -10,7 +10,7 @@ from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
 from penncloud.rpc.endpoints import address_text
-from penncloud.rpc.registration import ReplicaStatus
+from penncloud.rpc.registration import Identity, ReplicaStatus
 from penncloud.store.coordinator.commands import TabletRecord
 from penncloud.store.coordinator.failover import ServerReport
 from penncloud.store.coordinator.failure_detector import FailureDetector
@@ -34,7 +34,8 @@ class ViewBuilder:
 
     `reports` are by id; only the leader has them. `group` is the status of this coordinator. `copies` is the
     configured number of members of a tablet. `is_balanced`, `is_regrouping` and `space` are called for the
-    fields of `ClusterView` with these names.
+    fields of `ClusterView` with these names. `connected` has the servers that are connected to this
+    coordinator, by id. Without a quorum, their records still describe the processes that they replaced.
     """
 
     state: State
@@ -45,6 +46,7 @@ class ViewBuilder:
     is_balanced: Callable[[], bool] = lambda: False
     is_regrouping: Callable[[], bool] = lambda: False
     space: Callable[[], Space | None] = lambda: None
+    connected: Mapping[str, Identity] = field(factory=dict)
 
     def cluster(self, now: float) -> ClusterView:
         """Return the complete view. `now` is the time of the detector's clock."""
@@ -98,7 +100,7 @@ class ViewBuilder:
             workers=tuple(report.workers) if report else (),
             proxy_token=node.proxy_token if proxy_tokens else "",
             proxy_port=node.proxy_port,
-            data_version=node.data_version,
+            data_version=self.connected.get(node.id, node).data_version,
             machine=node.machine,
         )
 

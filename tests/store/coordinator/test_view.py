@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+from attrs import evolve
+from msgspec.structs import replace
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.rpc.registration import ReplicaStatus
@@ -37,6 +39,13 @@ class TabletStateTests(SynchronousTestCase):
         members = ["storage-1", "storage-2"]
         self.machine.apply(Configure(9.0, 1, 1, "storage-1", members, 1))
         self.replicas["storage-1"][1] = ReplicaStatus(1, 1, 7, lag={"storage-2": 3})
+
+    def test_server_that_is_not_recorded_yet_has_the_version_of_its_process(self) -> None:
+        recorded = self.machine.state.nodes["storage-1"].node
+        upgraded = replace(recorded, data_version=recorded.data_version + 1)
+        view = evolve(self._view(), connected={"storage-1": upgraded})
+        versions = {each.id: each.data_version for each in view.nodes(0.0)}
+        self.assertEqual(versions["storage-1"], versions["storage-2"] + 1)
 
     def test_damaged(self) -> None:
         self.assertEqual(self._states(), ["degraded", "damaged"])
