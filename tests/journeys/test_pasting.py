@@ -230,6 +230,6 @@ class SpreadsheetPastingTests(DocumentJourney):
         page.locator("canvas[id^=univer-sheet-main-canvas]").click(
             button="right", position={"x": 80, "y": 30}
         )
-        page.get_by_text("Paste", exact=True).click()
+        page.get_by_role("button", name="Paste", exact=True).click()
         wait_for(page, lambda: shown(page)[0][0], "the pasted cells")
         self.assertEqual(shown(page)[0], ["Tents", 1250, None])

@@ -110,7 +110,7 @@ class PdfJourney(FilesCase):
 
     @second_tier
     def test_a_save_after_a_replacement_is_refused_and_can_be_downloaded(self):
-        visitor = self.open_form("perpetua")
+        visitor = self.open_form("philomena")
         page = visitor.page
         page.locator(".annotationLayer [name=name]").fill("Mine")
         replace_file(in_session_of(visitor), "form.pdf", pdf_with_pages([["Other"]]))

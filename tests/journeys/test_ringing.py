@@ -55,7 +55,7 @@ class RingingJourney(Journey):
     def test_nobody_can_click_join_before_the_script_has_loaded(self):
         user = self.new_user("ringhild")
         user.page.route(
-            "**/js/calls/main*.js*",
+            "**/*js/calls/main*.js*",
             lambda route: route.fulfill(content_type="text/javascript", body=""),
         )
         CallWindow.visit(user, in_session_of(user).call("/call/rooms")["url"])

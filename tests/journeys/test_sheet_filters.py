@@ -27,7 +27,7 @@ class SheetFilterJourney(DocumentJourney):
         enter(page, "17.", "A5")
 
         run_in_grid(page, _OPEN_PANEL)
-        page.get_by_text("Ascending").click()
+        page.get_by_text("Ascending", exact=True).click()
         wait_for(page, lambda: shown(page)[1][0] == 17, "the sorted list")
 
         run_in_grid(page, _OPEN_PANEL)

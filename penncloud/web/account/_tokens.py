@@ -25,6 +25,7 @@ _REACHES: Final = {
     "files": tr("Manage your shares and links"),
     "mail": tr("Read, sort and send mail, also in shared mailboxes"),
     "chat": tr("Read and write in your channels, and manage them"),
+    "calls": tr("Create links for calls"),
     "calendars": tr("See, change and share your calendars, and find rooms"),
     "contacts": tr("See and change your contacts"),
     "forms": tr("Create and respond to forms, and see their responses"),

@@ -71,6 +71,8 @@ export class Editor extends Squire {
     connectPasting(this);
     this.addEventListener("willPaste", (/** @type {CustomEvent} */ { detail }) => this.#keepStructure(detail.fragment));
     this.addEventListener("input", () => this.#followColors());
+    // Squire remembers the cursor at "selectionchange", which can come after the toolbar has taken the focus.
+    root.addEventListener("input", () => this.getSelection());
   }
 
   /** @param {string} html */
