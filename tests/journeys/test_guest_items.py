@@ -30,6 +30,7 @@ class GuestJourney(DocumentJourney):
         office = uma.page
         office.goto(url + "contacts")
         office.get_by_role("link", name="board").click()
+        expect(office.get_by_role("heading", name="board")).to_be_visible()
         office.get_by_role("link", name="New contact").first.click()
         office.get_by_label("First name").fill("Dora")
         office.get_by_role("button", name="Save").click()
