@@ -179,7 +179,7 @@ async def set_delegate(call: Call, user: Name, body: DelegateEnd) -> DelegateInf
 async def remove_delegate(call: Call, user: Name) -> None:
     """End a delegate's access now."""
     if not await call.cloud.mail.delegation.remove(call.user, call.name(user)):
-        raise NoSuchEntry(f"“{user}” is not your delegate")
+        raise NoSuchEntry("this user is not your delegate")
 
 
 @_api.route("GET", "/mail/delegate-actions", items="actions")
