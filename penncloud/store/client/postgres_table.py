@@ -22,6 +22,7 @@ from twisted.python.threadpool import ThreadPool
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.logged_failures import failures_logged
 from penncloud.rpc.backoff import Backoff
 from penncloud.store.client.loader import DEADLINE_S, Loader
 from penncloud.store.client.mutations import MutationMethods
@@ -227,7 +228,7 @@ class PostgresTable(ReadMethods, MutationMethods):
         self._is_polling = True
         while self._awaiting_poll:
             waiting, self._awaiting_poll = self._awaiting_poll, []
-            with _log.failuresHandled("cannot check watched rows"):
+            with failures_logged(_log, "cannot check watched rows"):
                 await self._poll()
             for each in waiting:
                 each.callback(None)

@@ -24,6 +24,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import message_of, tr
+from penncloud.platform.logged_failures import failures_logged
 from penncloud.platform.scheduling.long_work import chunks, paced
 from penncloud.services.base.follower import Follower
 from penncloud.services.base.records import Columns, Loaded
@@ -338,7 +339,7 @@ class Room(BaseRoom):
 
         This runs in the background, so typing goes on.
         """
-        with _log.failuresHandled("cannot save a document"):
+        with failures_logged(_log, "cannot save a document"):
             try:
                 if not await Saver(self._trees, cut).step() and renews and not cut.unsaved:
                     await renew(self._environment, cut)

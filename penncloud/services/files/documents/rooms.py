@@ -10,6 +10,7 @@ from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 
 from penncloud.platform.i18n import tr
+from penncloud.platform.logged_failures import failures_logged
 from penncloud.services.base.records import RowCache
 from penncloud.services.files.documents.access import Visitor
 from penncloud.services.files.documents.participants import Participant, Participants, TimeShares
@@ -82,5 +83,5 @@ class Rooms:
 
     async def _run(self, key: tuple[RoomKind, str], room: BaseRoom) -> None:
         self._rooms[key] = room
-        with _log.failuresHandled("the room of a document has failed"):
+        with failures_logged(_log, "the room of a document has failed"):
             await room.run(closed=lambda: self._rooms.__delitem__(key))

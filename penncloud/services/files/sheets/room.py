@@ -18,6 +18,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import message_of, tr
+from penncloud.platform.logged_failures import failures_logged
 from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.base.migrations import UpgradePending
@@ -218,7 +219,7 @@ class SheetRoom(BaseRoom):
             self._saving.addCallback(self.wake)
 
     async def _save(self, position: int) -> None:
-        with _log.failuresHandled("cannot save a spreadsheet"):
+        with failures_logged(_log, "cannot save a spreadsheet"):
             try:
                 await self._sheets.save(self._id, position)
             except NotEditable as error:
