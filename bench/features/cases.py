@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from attrs import evolve, frozen
+from attrs import frozen
 
 from bench.features import commands, jobs
 from tests.rights.rows import (
@@ -25,8 +25,8 @@ _OF_GROUP = {files.TEAM, mail.SHARED, chat.GROUP, calendars.GROUP, forms.GROUP, 
 _SHARED_WITH_GROUP = {files.SHARED, calendars.SHARED}
 
 _SAFE_VERBS = "GET ", "HEAD ", "PROPFIND ", "REPORT ", "SEARCH ", "NOTIFICATION "
-# What precedes these in the table of rights only saves time there, and cannot be repeated.
-_WITHOUT_PREPARATION = {"GET /oauth/keys"}
+# What precedes these requests cannot be repeated.
+_PREPARED_ONCE = "GET /oauth/keys", "GET /account/moves", "GET /admin/moves/"
 _HOME = "/remote.php/dav/files/$me/"
 _ETAG = "<propfind><prop><getetag/></prop></propfind>"
 _POST = "From: $me@penncloud\r\nTo: gazette@penncloud\r\nSubject: News\r\n\r\nHello"
@@ -64,7 +64,11 @@ class Case:
 
     @property
     def is_refused(self) -> bool:
-        return not self.row.may
+        return not self.thing.roles(self.row.may)
+
+    @property
+    def is_prepared_once(self) -> bool:
+        return self.row.request.startswith(_PREPARED_ONCE)
 
     @property
     def is_safe(self) -> bool:
@@ -89,8 +93,7 @@ def everything() -> list[Case]:
 
 
 def _cases_of(feature: str, section: Section) -> Iterator[Case]:
-    for each in section.rows:
-        row = evolve(each, given="") if each.request in _WITHOUT_PREPARATION else each
+    for row in section.rows:
         for thing, role in dict.fromkeys(_actors(row, section.things)):
             yield Case(feature, thing, role, row)
 

@@ -13,7 +13,7 @@ import pkgutil
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import nullcontext
-from functools import partial
+from functools import cache, partial
 from importlib import import_module
 from operator import attrgetter
 from pathlib import Path
@@ -126,14 +126,17 @@ class _Trial:
                 return
 
     def read(self, world: World) -> None:
+        prepare: Callable[[], Callable[[], int]] = partial(actions.prepare, world, self._case)
+        if self._case.is_prepared_once:
+            prepare = cache(prepare)
         for _ in range(_WARMING_READS):
-            actions.prepare(world, self._case)()
+            prepare()()
         # What refuses the request, such as an archived channel, may also refuse the change.
         for state in (REPEATED,) if self._case.is_refused else (REPEATED, CHANGED):
             for _ in range(self._count):
                 if state == CHANGED:
                     actions.change(world, self._case)
-                if self._take(state, world, actions.prepare(world, self._case)):
+                if self._take(state, world, prepare()):
                     break
 
     def costs(self) -> dict[str, Cost]:
