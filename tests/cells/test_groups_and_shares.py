@@ -30,6 +30,7 @@ _PAGES = (
     "GET /api/v1/chat/memberships",
     "GET /api/v1/shares",
     "GET /file/templates",
+    "GET /file/storage",
     "GET /trash?part=calendars",
     "GET /trash?part=contacts",
     'IMAP LIST "" *',
@@ -113,3 +114,11 @@ class GroupsAndSharesTests(SynchronousTestCase):
         reads = count_reads(self.servers.table, b"memberships")
         self.send(OWNER, "GET /file/shared-with-me")
         self.assertEqual(reads["cells"], 0)
+
+    def test_own_share_is_found_without_reading_team_folders(self):
+        self.add_group(0)
+        folder = self.servers.wait(self.cloud.files.home(OWNER).create_folder(ROOT, "plans"))
+        self.servers.wait(self.cloud.files.shares(OWNER).share(folder, COLLEAGUE, can_edit=False))
+        reads = count_reads(self.servers.table, b"files/team0")
+        found = self.servers.wait(self.cloud.sharing.find_share(OWNER, f"{folder.id}:{COLLEAGUE}"))
+        self.assertEqual((found.origin.owner, reads["requests"]), (OWNER, 0))

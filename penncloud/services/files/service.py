@@ -96,6 +96,12 @@ class Files:
         """Return `Space.room` by owner."""
         return dict(zip(owners, await self.trees.reads.map(self._room_of, owners), strict=True))
 
+    async def usage_of_each(self, owners: Sequence[str]) -> list[Usage]:
+        return await self.trees.reads.map(self._usage_of, owners)
+
+    async def _usage_of(self, owner: str) -> Usage:
+        return await Space(self.trees.tree(owner)).usage()
+
     async def _room_of(self, owner: str) -> Usage:
         return await Space(self.trees.tree(owner)).room()
 

@@ -18,10 +18,11 @@ from penncloud.platform.i18n import Listed, Number, account_name, tr
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.idempotency import day_of
 from penncloud.services.base.mail_causes import undelivered
-from penncloud.services.base.rights import SYSTEM, Edit, Manage, NotAllowed
+from penncloud.services.base.rights import SYSTEM, Edit, Manage, NotAllowed, Read
 from penncloud.services.base.throttle import Limit, TooManyAttempts
 from penncloud.services.common import Common
 from penncloud.services.files.home.addresses import Address
+from penncloud.services.files.home.places import Place
 from penncloud.services.files.home.teams import Team
 from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.notifications import notify_of_share
@@ -209,10 +210,11 @@ class Sharing:
     async def find_share(self, user: str, share_id: str) -> ManagedShare[Share]:
         """Return a share that a user can change. Raises NoSuchShare."""
         entry_id = share_id.partition(":")[0]
-        origins = await self.origins(user) if is_id(entry_id) else []
-        for given in await self.shares(origins, entry_id):
-            if given.id == share_id:
-                return given
+        if is_id(entry_id):
+            own = await self.shares([self._own(user)], entry_id)
+            for given in own or await self.shares(await self.origins(user), entry_id):
+                if given.id == share_id:
+                    return given
         raise NoSuchShare(tr("this share does not exist"))
 
     async def find_link(self, user: str, token: str) -> ManagedShare[Link]:
@@ -315,9 +317,7 @@ class Sharing:
                 above = (await home.folder(folder_id)).names
             except FilesError:
                 continue  # The move reports it.
-            origins = [
-                x for x in await self.origins(user) if x.owner == source.tree.user != new_owner
-            ]
+            origins = [] if source.tree.user == new_owner else await self._origins_at(user, source)
             moved = {(*above, each.name): each for each in items if each.folder == folder_id}
             for given in await self.locate(await self.given(origins)):
                 access, path = given.access, given.path or ()
@@ -505,6 +505,13 @@ class Sharing:
     async def delete_link(self, user: str, token: str) -> None:
         """Delete a link. Raises NoSuchLink."""
         await (await self.find_link(user, token)).origin.shares.delete_link(token, user)
+
+    async def _origins_at(self, user: str, place: Place[Read]) -> list[Origin]:
+        """Return the origin that has a folder, unless the user may not share its files."""
+        if place.tree.user == user:
+            return [self._own(user)]
+        team = await self._files.home(user).teams.at(place)
+        return [self._of_team(team)] if team and team.can_edit else []
 
     def _own(self, user: str) -> Origin:
         return Origin(user, self._files.shares(user))

@@ -12,7 +12,6 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.home.home import Home
 from penncloud.services.files.tree.entries import Changed, Entry, Folder, NoSuchEntry
-from penncloud.services.files.writing.space import Space
 from penncloud.web.core.application import see_other
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._arguments import read_arguments
@@ -114,7 +113,7 @@ class Details(FilePages):
         use = await self._cloud.files.home(request.login.name).space.use()
         use = evolve(use, usage=await self._cloud.space.added_to(use.usage))
         teams = await self._home(request).teams.all()
-        usages = await gather(Space(each.place.tree).usage() for each in teams)
+        usages = await self._cloud.files.usage_of_each([each.group.name for each in teams])
         usages = await gather(map(self._cloud.space.added_to, usages))
         return self._context.page(
             request,
