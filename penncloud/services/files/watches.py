@@ -27,7 +27,7 @@ from twisted.logger import Logger
 from twisted.python.failure import Failure
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.scheduling.long_work import Pace
+from penncloud.platform.scheduling.long_work import MAX_WAIT_S, Pace
 from penncloud.services.base.concurrency import TaskPool, both
 from penncloud.services.base.follower import DueRead, Follower
 from penncloud.services.base.records import Record
@@ -59,6 +59,8 @@ _READS_AT_ONCE: Final = 32
 NOTIFICATION_PAUSE_S: Final = 0.008
 # After a delay, the pauses are left out until so much time is made up for.
 _CATCH_UP_S: Final = 0.05
+# A process that is never idle adds about this much to each pause.
+_LONGEST_DELAY_S: Final = 0.05
 # The clients of all workers read from the same store, which can keep up with this many at full pace.
 _WORKERS_AT_FULL_PACE: Final = 2
 
@@ -166,8 +168,18 @@ class _Pacer:
                 next_s = max(next_s, clock.seconds() - _CATCH_UP_S)
                 next_s += self._pause_s * len(user.listeners)
                 await deferLater(clock, max(0.0, next_s - clock.seconds()))
-                await self._environment.give_way()
+                next_s += await self._wait_until_idle()
         self._is_running = False
+
+    async def _wait_until_idle(self) -> float:
+        """Let the syncs that have begun end first, within a limit. Return the time that this has taken."""
+        seconds = self._environment.reactor.seconds
+        began_s: float = seconds()
+        while (asked_s := seconds()) < began_s + _LONGEST_DELAY_S:
+            await self._environment.give_way()
+            if seconds() - asked_s < MAX_WAIT_S:
+                break
+        return float(seconds() - began_s)
 
 
 class _Share(NamedTuple):

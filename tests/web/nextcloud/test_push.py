@@ -6,10 +6,12 @@ from random import Random
 from attrs import evolve
 from msgspec.structs import replace
 from twisted.internet.defer import Deferred
+from twisted.internet.task import deferLater
 from twisted.trial.unittest import SynchronousTestCase
 from wsproto.events import BytesMessage, Ping, TextMessage
 
 from penncloud.platform.config import Http
+from penncloud.platform.scheduling.long_work import MAX_WAIT_S
 from penncloud.rpc.registration import PROXY_TOKEN_HEADER
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.files.tree.entries import ROOT, Item
@@ -400,10 +402,10 @@ class TeamTests(PushCase):
         self.assertEqual(sorted(order), list(range(9)))
         self.assertIn(8, order[:3])
 
-    def test_many_workers_tell_their_clients_no_faster_than_two(self):
+    def average_pause_s(self, **environment_changes):
         self.grow(8)
         clock, times = self.servers.clock, []
-        environment = evolve(self.cloud.environment, workers=8)
+        environment = evolve(self.cloud.environment, **environment_changes)
         worker = start_frontend(clock, table=self.table, environment=environment)
         watches = HomeWatches(worker.context.cloud.files)
 
@@ -418,7 +420,16 @@ class TeamTests(PushCase):
         self.successResultOf(self.save())
         self.told()
         self.assertEqual(len(times), 8)
-        self.assertGreater((times[-1] - times[0]) / 7, 3 * NOTIFICATION_PAUSE_S)
+        return (times[-1] - times[0]) / 7
+
+    def test_many_workers_tell_their_clients_no_faster_than_two(self):
+        self.assertGreater(self.average_pause_s(workers=8), 3 * NOTIFICATION_PAUSE_S)
+
+    def test_a_process_that_is_never_idle_tells_its_clients_slowly(self):
+        def give_way():
+            return deferLater(self.servers.clock, 1.1 * MAX_WAIT_S)
+
+        self.assertGreater(self.average_pause_s(give_way=give_way), 5 * NOTIFICATION_PAUSE_S)
 
 
 class LoginTests(PushCase):
