@@ -57,10 +57,10 @@ MAX_OWNERS: Final = 2000
 _READS_AT_ONCE: Final = 32
 # The average time between two clients' notifications of a change in a share. A sync takes about half of it.
 NOTIFICATION_PAUSE_S: Final = 0.008
-# After a delay, the pauses are left out until so much time is made up for.
+# After a late timer, pauses are shortened to recover up to this much time.
 _CATCH_UP_S: Final = 0.05
-# A process that is never idle adds about this much to each pause.
-_LONGEST_DELAY_S: Final = 0.05
+# The longest wait for an idle reactor between two notifications.
+_MAX_IDLE_WAIT_S: Final = 0.05
 # The clients of all workers read from the same store, which can keep up with this many at full pace.
 _WORKERS_AT_FULL_PACE: Final = 2
 
@@ -172,13 +172,13 @@ class _Pacer:
         self._is_running = False
 
     async def _wait_until_idle(self) -> float:
-        """Let the syncs that have begun end first, within a limit. Return the time that this has taken."""
+        """Wait until the reactor is idle, or `_MAX_IDLE_WAIT_S` has passed. Return the seconds waited."""
         seconds = self._environment.reactor.seconds
         began_s: float = seconds()
-        while (asked_s := seconds()) < began_s + _LONGEST_DELAY_S:
+        while (asked_s := seconds()) < began_s + _MAX_IDLE_WAIT_S:
             await self._environment.give_way()
             if seconds() - asked_s < MAX_WAIT_S:
-                break
+                break  # `give_way` has not timed out, so the reactor was idle.
         return float(seconds() - began_s)
 
 
