@@ -211,8 +211,11 @@ class Sharing:
         """Return a share that a user can change. Raises NoSuchShare."""
         entry_id = share_id.partition(":")[0]
         if is_id(entry_id):
-            own = await self.shares([self._own(user)], entry_id)
-            for given in own or await self.shares(await self.origins(user), entry_id):
+            found = await self.shares([self._own(user)], entry_id)
+            if not found:
+                teams = [each for each in await self.origins(user) if each.team]
+                found = await self.shares(teams, entry_id)
+            for given in found:
                 if given.id == share_id:
                     return given
         raise NoSuchShare(tr("this share does not exist"))
