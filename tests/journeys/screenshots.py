@@ -1,49 +1,36 @@
 """Takes the screenshots of the documentation from a cluster with the content of `penncloud up --demo`.
 
-python -m tests.journeys.screenshots [DIRECTORY]     (or scripts/screenshots)
+python -m tests.journeys.screenshots [DIRECTORY | --only NAME...]     (or scripts/screenshots)
 
-With a directory, all pages are taken in two sizes, in light and dark, to review them.
+`--only` takes some pictures of the user guide. With a directory, all pages are taken in two sizes, in light
+and dark, to review them.
 """
 
 from __future__ import annotations
 
-import json
 import subprocess
 import sys
 import tempfile
 import time
+from argparse import ArgumentParser
 from contextlib import ExitStack
-from datetime import UTC, datetime, timedelta
-from io import BytesIO
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Final
 
-from PIL import Image
-from playwright.sync_api import Locator, Page, expect
+from playwright.sync_api import Page, expect
 
 from penncloud.cli.demo.samples import PASSWORD, PEOPLE
 from penncloud.services.mail.queue.items import Item, Recipient
 from tests.deploy.dns.servers import ZONES, Bind
 from tests.journeys.browser import Chromium, find_chromium
-from tests.journeys.document_case import run_in_editor, source, text_box, wait_for_state
+from tests.journeys.camera import Camera, log_in
 from tests.journeys.shared import VisitedCluster
-from tests.journeys.sheet_page import press, wait_for_grid
+from tests.journeys.user_pictures import PICTURES, UserPictures
 from tests.waiting import PATIENCE_S
 
 _DOMAIN: Final = ZONES[0]
 _MACHINE_PASSWORD: Final = "words for machines"
-_MINUTES: Final = """# Minutes of the board
-
-Present: **Ada**, **Grace** and **Linus**.
-
-## Summer party
-
-We meet in the garden on the last Friday of June.
-
-- [x] Book the garden
-- [ ] Send the invitations
-"""
 _NEWCOMERS: Final = """name,email,groups
 Mary Somerville,mary@mail.example,"lab, board"
 Alan Turing,alan@mail.example,lab
@@ -55,93 +42,11 @@ _SCROLL_TO_FAILOVER: Final = """() => {
     trace.scrollTop += failover.getBoundingClientRect().top - trace.getBoundingClientRect().top;
     return true;
 }"""
-# So that the pages load quickly.
-_MAX_PICTURE_BYTES: Final = 200 * 1024
 _SIZES: Final = {"": {"width": 1280, "height": 800}, "-phone": {"width": 390, "height": 844}}
 
 
-def _log_in(cluster: VisitedCluster, browser: Chromium, name: str) -> Page:
-    page = browser.visitor(name, base_url=cluster.frontend_url(1), locale="en-US").page
-    page.goto("/login")
-    page.get_by_label("Username").fill(name)
-    page.get_by_label("Password").fill(PASSWORD)
-    page.get_by_role("button", name="Log in", exact=True).click()
-    expect(page.get_by_role("heading", name=f"Hello, {name}")).to_be_visible()
-    return page
-
-
-class ManualPictures:
-    """Does the usual tasks of the manual in a page, and takes a picture of each."""
-
-    def __init__(self, page: Page, target: Path) -> None:
-        self._page = page
-        self._target = target
-
-    def take_user_pages(self) -> None:
-        page = self._page
-        self._open("/mail/inbox/7")
-        # The counts change when the open message has been marked as read.
-        expect(page.get_by_role("link", name="Inbox 6 unread")).to_be_visible()
-        self._save("mail")
-        for name, path, height in (
-            ("chat", "/chat/c/general", 760),
-            ("notifications", "/notifications", 540),
-            ("search", "/search?q=Thursday", 560),
-            ("home", "/", 570),
-            ("tasks", "/tasks", 700),
-            ("board", "/tasks?list=lab~default&board=1", 600),
-            ("files", "/files/", 760),
-        ):
-            self._open(path, height)
-            self._save(name)
-        page.locator('tr[data-name="Photos"]').hover()
-        page.get_by_role("button", name="Share Photos").click()
-        dialog = page.get_by_role("dialog", name="Share “Photos”")
-        expect(dialog.get_by_label("Add people")).to_be_visible()
-        self._save("sharing", dialog)
-        # The sample events are in the coming days.
-        self._open(f"/calendar?view=week&date={datetime.now(UTC).date() + timedelta(2)}")
-        expect(page.locator(".ec-event").first).to_be_visible()
-        self._save("calendar")
-        self._open("/contacts", 560)
-        page.get_by_role("link", name="Amara Okafor").click()
-        expect(page.get_by_role("heading", name="Amara Okafor")).to_be_visible()
-        self._save("contacts")
-        self._take_document()
-        self._take_spreadsheet()
-        self._open("/forms", 620)
-        page.get_by_role("link", name="Helpers for the exhibition").click()
-        expect(page.get_by_role("link", name="Download as CSV")).to_be_visible()
-        self._save("form")
-
-    def _take_spreadsheet(self) -> None:
-        """Select a cell with a formula, so that the bar shows it."""
-        self._open("/files/Exhibition budget.xlsx?open=1")
-        wait_for_grid(self._page)
-        for column in "BCDE":
-            press(self._page, "ArrowRight", f"{column}1")
-        for row in (2, 3):
-            press(self._page, "ArrowDown", f"E{row}")
-        self._save("spreadsheet")
-
-    def _take_document(self) -> None:
-        page = self._page
-        self._open("/file/edit?folder=root&name=notes.md", 520)
-        wait_for_state(page, "saved")
-        start = _MINUTES.index("last Friday")
-        change = {
-            "changes": {"from": 0, "to": len(source(page)), "insert": _MINUTES},
-            "selection": {"anchor": start, "head": start + len("last Friday")},
-        }
-        text_box(page).focus()
-        run_in_editor(page, f"view.dispatch({json.dumps(change)})")
-        page.get_by_role("button", name="Comment on the selection").click()
-        comments = page.get_by_role("region", name="Comments")
-        comments.get_by_role("textbox").fill("Would Saturday suit more people?")
-        comments.get_by_role("button", name="Comment", exact=True).click()
-        expect(comments.get_by_role("button", name="Resolve", exact=True)).to_be_visible()
-        wait_for_state(page, "saved")
-        self._save("document")
+class AdminPictures(Camera):
+    """Does the usual tasks in the admin console, and takes a picture of each."""
 
     def take_admin_pages(self, name_server: Bind, backups: Path) -> None:
         page = self._page
@@ -188,22 +93,6 @@ class ManualPictures:
         self._save("admin")
         cluster.penncloud("node", "start", "storage-2")
 
-    def _open(self, path: str, height: int = 760) -> None:
-        self._page.set_viewport_size({"width": 1280, "height": height})
-        self._page.goto(path)
-
-    def _save(self, name: str, part: Locator | None = None) -> None:
-        """Save the window or a part of it. With 256 colours, the file is much smaller."""
-        self._page.wait_for_load_state("load")
-        self._page.evaluate("document.fonts.ready")
-        self._page.mouse.move(0, 0)
-        picture = (part or self._page).screenshot(animations="disabled", caret="hide")
-        path = self._target / f"{name}.png"
-        reduced = Image.open(BytesIO(picture)).quantize(method=Image.Quantize.MAXCOVERAGE, kmeans=1)
-        reduced.save(path, optimize=True)
-        if path.stat().st_size > _MAX_PICTURE_BYTES:
-            raise SystemExit(f"{path} is larger than {_MAX_PICTURE_BYTES} bytes")
-
 
 class ReviewPictures:
     """Takes pages in two sizes, in light and dark."""
@@ -218,7 +107,7 @@ class ReviewPictures:
         page = self._browser.visitor("somebody").page
         for name in ("login", "signup", "forgot"):
             self._take(page, f"{base}/{name}", name)
-        page = _log_in(self._cluster, self._browser, PEOPLE[0])
+        page = log_in(self._cluster, self._browser, PEOPLE[0])
         for name, path in (
             ("home", "/"),
             ("files", "/files/"),
@@ -243,7 +132,7 @@ class ReviewPictures:
         expect(page.get_by_role("heading", name="Two-factor authentication")).to_be_visible()
         self._take(page, base + "/account/two-factor", "two-factor")
         self._take(page, base + "/account/two-factor/app", "authenticator-app")
-        page = _log_in(self._cluster, self._browser, "admin")
+        page = log_in(self._cluster, self._browser, "admin")
         page.goto(base + "/admin/servers/storage-2/stop")
         page.locator("#confirm").fill("storage-2")
         page.get_by_role("button", name="Stop storage-2").click()
@@ -326,7 +215,12 @@ class ReviewPictures:
 
 
 def main() -> None:
-    target = Path(sys.argv[1] if len(sys.argv) > 1 else "docs/images")
+    parser = ArgumentParser(prog="scripts/screenshots")
+    choice = parser.add_mutually_exclusive_group()
+    choice.add_argument("directory", nargs="?", type=Path, help="take all pages, to review them")
+    choice.add_argument("--only", nargs="+", choices=PICTURES, help="pictures of the user guide")
+    options = parser.parse_args()
+    target = options.directory or Path("docs/images")
     target.mkdir(parents=True, exist_ok=True)
     chromium = find_chromium()
     if chromium is None:
@@ -344,15 +238,16 @@ def main() -> None:
         cluster.penncloud("node", "password", stdin=_MACHINE_PASSWORD.encode() + b"\n")
         browser = Chromium(chromium)
         stack.callback(browser.close)
-        if len(sys.argv) > 1:
+        if options.directory:
             review = ReviewPictures(cluster, browser, target)
             review.run()
             review.take_components()
-        else:
-            ManualPictures(_log_in(cluster, browser, PEOPLE[0]), target).take_user_pages()
+            return
+        UserPictures(cluster, browser, target).take(options.only or PICTURES)
+        if not options.only:
             # With a public name, the demo's users can no longer log in.
             cluster.penncloud("settings", f"--set=http.host_names={_DOMAIN}")
-            console = ManualPictures(_log_in(cluster, browser, "admin"), target)
+            console = AdminPictures(log_in(cluster, browser, "admin"), target)
             console.take_admin_pages(name_server, root / "backups")
             console.take_cluster(cluster)
 
