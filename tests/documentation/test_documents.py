@@ -119,7 +119,7 @@ class DocumentTests(SynchronousTestCase):
         cloud = Cloud(MemoryTable(), environment_for(Clock()), Cluster())
         for page, kinds in (
             ("reference/jobs.md", cloud.jobs.kinds),
-            ("using/notifications.md", cloud.notifications.kinds),
+            ("reference/notifications.md", cloud.notifications.kinds),
         ):
             self.assertGreater(len(kinds), 10)
             text = (_DOCS / page).read_text()

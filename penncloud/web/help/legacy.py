@@ -8,6 +8,8 @@ from typing import Final
 MOVED_PAGES: Final = {
     "developing/access-example": "developing/sharing-and-groups#public-links",
     "developing/edits-example": "developing/edits#add-a-trash",
+    "reference/rare-cases": "reference/mail#mail-reference",
+    "reference/word-survival": "reference/editors#what-the-check-of-a-save-can-miss",
     "running/floating-address": "running/machines#set-up-a-floating-ip-address",
     "running/move-gradually": "running/move-in#migrate-mail-gradually-with-split-delivery",
     "running/reliability": "running/machines#which-failures-a-cloud-survives",

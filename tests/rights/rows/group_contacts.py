@@ -1,4 +1,4 @@
-"""The address book of a group, after docs/using/group-contacts.md."""
+"""The address book of a group, after docs/using/contacts.md."""
 
 from tests.rights.rows.contacts import API, CARD, DATA, PAGE, QUERY
 from tests.rights.rows.dav import patch, sync, to

@@ -1,4 +1,4 @@
-"""The cleanup thins out the versions of files that nobody saves any more, as docs/using/files.md says."""
+"""The cleanup thins out the versions of files that nobody saves any more, as docs/reference/files.md says."""
 
 from tests.services.files.case import run_now
 from tests.services.files.transfer_case import TransferCase

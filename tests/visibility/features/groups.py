@@ -1,4 +1,4 @@
-"""A group's guests and its address book, after docs/using/group-guests.md and group-contacts.md.
+"""A group's guests and its address book, after docs/using/guests.md and contacts.md.
 
 The other modules observe what the guest gets.
 """
