@@ -34,7 +34,7 @@ from penncloud.platform.disks.disk_problems import (
     remedy_for,
 )
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.process import loading_code
+from penncloud.platform.garbage import loading_code
 from penncloud.platform.resources import version
 from penncloud.platform.text.terminal_text import escaping
 from penncloud.platform.text.typed_text import first_lookalike

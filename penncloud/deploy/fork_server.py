@@ -32,7 +32,8 @@ import penncloud
 from penncloud.deploy.agents.processes import CHANNEL_FD
 from penncloud.platform.allocator import fill_gaps
 from penncloud.platform.children.fork_server import ForkServer, Task
-from penncloud.platform.process import end_with_parent, loading_code, set_command_line
+from penncloud.platform.garbage import loading_code
+from penncloud.platform.process import end_with_parent, set_command_line
 from penncloud.platform.resources import version
 
 # These import everything that the roles need.

@@ -11,6 +11,7 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.platform.cache import memoized
 from penncloud.platform.errors import ConfigurationError
 
 # Stands for all addresses that are not reachable on the Internet.
@@ -71,6 +72,7 @@ def parse_network(text: str) -> IPv4Network | IPv6Network:
     return found
 
 
+@memoized(256)
 def parse_ip(host: str) -> IPv4Address | IPv6Address | None:
     """Parse an IP address in any spelling, or return None for a host name. `::ffff:192.0.2.1` is IPv4."""
     try:

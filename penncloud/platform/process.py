@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
-import gc
 import os
 import random
 import secrets
@@ -35,10 +34,6 @@ _PR_SET_CHILD_SUBREAPER: Final = 36
 # While a thread computes, the reactor waits this long for the interpreter's lock after each system call. A
 # small request makes dozens of them, and Python's default is 5 ms.
 SWITCH_INTERVAL_S: Final = 0.0001
-# A threshold of the garbage collector that is not reached.
-_NEVER: Final = 2**31 - 1
-# Collections of the middle generation. The default is 10.
-_FULL_COLLECTION_AFTER: Final = 100
 
 
 def use_monotonic_clock(reactor: Any) -> None:
@@ -82,34 +77,6 @@ def real_environment(reactor: Any, credentials: Credentials | None = None) -> En
         credentials=credentials,
         give_way=IdleQueue(reactor).wait,
     )
-
-
-@contextlib.contextmanager
-def loading_code() -> Iterator[None]:
-    """Import modules without full garbage collections, and exempt their objects from later ones.
-
-    These would find hardly any garbage, and take a sixth of the time.
-    """
-    thresholds = gc.get_threshold()
-    gc.set_threshold(*thresholds[:2], _NEVER)
-    try:
-        yield
-    finally:
-        gc.collect(1)
-        gc.freeze()
-        gc.set_threshold(*thresholds)
-
-
-def freeze_heap() -> None:
-    """Exempt all existing objects from garbage collection. Call it when a server starts.
-
-    Otherwise each full collection visits the objects of all modules, which takes about 100 ms.
-
-    A full collection takes as long with some hundred connections, and finds little. So it becomes rarer.
-    """
-    gc.collect()
-    gc.freeze()
-    gc.set_threshold(*gc.get_threshold()[:2], _FULL_COLLECTION_AFTER)
 
 
 class TooManyCalls(PennCloudError):

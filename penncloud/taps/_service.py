@@ -40,14 +40,10 @@ from penncloud.platform.disks.lockfile import DirectoryLock
 from penncloud.platform.disks.real_disk import RealDisk
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.garbage import freeze_heap, loading_code
 from penncloud.platform.monitoring.metrics import metrics_site, process_registry
 from penncloud.platform.monitoring.service_manager import ServiceManager
-from penncloud.platform.process import (
-    freeze_heap,
-    loading_code,
-    real_environment,
-    use_monotonic_clock,
-)
+from penncloud.platform.process import real_environment, use_monotonic_clock
 from penncloud.platform.tls import ANY_ROLE, Credentials, PeerName
 from penncloud.platform.tls.certificate_metrics import CertificateMetrics
 from penncloud.store.client.floor import require_floor

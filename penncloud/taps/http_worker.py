@@ -15,7 +15,8 @@ from importlib import import_module
 from socket import socket
 from typing import TYPE_CHECKING, Any
 
-from penncloud.platform.process import choose_reactor, freeze_heap, loading_code
+from penncloud.platform.garbage import freeze_heap, loading_code
+from penncloud.platform.process import choose_reactor
 
 # Klein imports the reactor, so it must be installed before the following imports.
 if __name__ == "__main__":

@@ -1,6 +1,5 @@
 from __future__ import annotations
 
-import gc
 from threading import Event
 
 from twisted.internet import reactor
@@ -10,7 +9,6 @@ from twisted.trial.unittest import TestCase
 from penncloud.platform.process import (
     BoundedThreadPool,
     TooManyCalls,
-    freeze_heap,
     real_environment,
 )
 
@@ -52,10 +50,3 @@ class ThreadTests(TestCase):
         self.failureResultOf(cancelled, CancelledError)
         with self.assertRaises(TooManyCalls):
             await pool(str)
-
-
-class HeapTests(TestCase):
-    def test_collections_visit_only_objects_that_are_newer_than_the_start(self) -> None:
-        self.addCleanup(gc.unfreeze)
-        freeze_heap()
-        self.assertLess(len(gc.get_objects()), 1000)

@@ -43,7 +43,7 @@ _NOT_IMPORTED = (
 
 def _import_all():
     """Import all modules of PennCloud, but install no reactor, because each program chooses its own."""
-    from penncloud.platform.process import loading_code
+    from penncloud.platform.garbage import loading_code
 
     # Some libraries import the reactor for functions that we do not call.
     sys.modules[_REACTOR] = ModuleType(_REACTOR)

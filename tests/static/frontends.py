@@ -18,7 +18,7 @@ from importlib import import_module
 from tempfile import TemporaryDirectory
 from types import ModuleType
 
-from penncloud.platform.process import loading_code
+from penncloud.platform.garbage import loading_code
 
 _REACTOR = "twisted.internet.reactor"
 # Not every build of Python has `os.pidfd_open`, so the end of the command is polled for.
