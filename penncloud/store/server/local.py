@@ -1,8 +1,9 @@
 """In-process access to a storage server: the key-value requests, without a connection.
 
 A read of cached data is answered at once. The replies to mutations and the notifications come in the
-reactor's next turn, so that no client runs in the middle of a commit. So do the replies to reads when a turn
-has become long: loops that read rely on other requests running meanwhile.
+reactor's next turn, so that no client runs in the middle of a commit. So do the replies to the reads of a request
+that has run long in this turn: loops that read rely on other requests running meanwhile. Each request has
+its own allowance. With one for all, every read on a busy server would wait for a whole turn.
 
 Compared with a connection, this saves a fifth of the CPU time in `bench.everyday` with changing data.
 """
@@ -13,6 +14,7 @@ from collections.abc import Callable
 from itertools import chain
 from typing import Any, Final, cast
 
+from attrs import define
 from msgspec.structs import astuple
 from twisted.internet.defer import Deferred, succeed
 
@@ -43,13 +45,21 @@ from penncloud.store.wire.messages import (
 )
 from penncloud.store.wire.requests import encode_request
 
-# Reads are answered at once for so long after the first one of a turn, and up to this number.
-TURN_S: Final = 0.002
+# A request's reads are answered at once for so long after its first one in a turn, and up to this number.
+TURN_S: Final = 0.004
 TURN_READS: Final = 100
 MAX_UNANSWERED: Final = 4096
 # A client waits so long for the disk of a secondary, and then asks the primary.
 COPY_TIMEOUT_S: Final = 1.0
 _WIRE_TYPES: Final = frozenset((bytes, int, type(None)))
+
+
+@define
+class _Allowance:
+    """What a request can still read in this turn without waiting for the next one."""
+
+    ends_at: float
+    reads: int = TURN_READS
 
 
 class LocalStorage(StorageNeighbour):
@@ -67,13 +77,17 @@ class LocalStorage(StorageNeighbour):
         self._clock = clock
         self._due: list[tuple[Callable[[Any], None], object]] = []
         self._next_turn: Any = None
-        self._turn_ends_at = 0.0
-        self._reads_left = 0
+        # By trace id. All work without one shares an allowance.
+        self._allowances: dict[str, _Allowance] = {}
 
     def read(self, request: Read) -> ReadResult:
         started_at = self._clock.seconds()
-        self._begin_turn()
-        self._reads_left -= 1
+        trace_id = tracing.current_id()
+        allowance = self._allowances.get(trace_id)
+        if allowance is None:
+            allowance = self._allowances[trace_id] = _Allowance(started_at + TURN_S)
+            self._begin_turn()
+        allowance.reads -= 1
         result: Any
         try:
             result = self.router.read(request)
@@ -85,7 +99,7 @@ class LocalStorage(StorageNeighbour):
             result.addCallback(respond)
             return reply
         now = self._clock.seconds()
-        if now < self._turn_ends_at and self._reads_left >= 0 and now - started_at < self.slow_s:
+        if now < allowance.ends_at and allowance.reads >= 0 and now - started_at < self.slow_s:
             return result  # type: ignore[no-any-return]
         reply, respond = self._expect(request, started_at)
         respond(result)
@@ -168,11 +182,10 @@ class LocalStorage(StorageNeighbour):
     def _begin_turn(self) -> None:
         if self._next_turn is None:
             self._next_turn = self._clock.callLater(0, self._end_turn)
-            self._turn_ends_at = self._clock.seconds() + TURN_S
-            self._reads_left = TURN_READS
 
     def _end_turn(self) -> None:
         self._next_turn = None
+        self._allowances.clear()
         due, self._due = self._due, []
         for function, argument in due:
             function(argument)

@@ -15,6 +15,7 @@ from twisted.internet.task import deferLater
 from penncloud.platform.config import Cluster, Coordinator, Storage
 from penncloud.platform.disks.real_disk import RealDisk
 from penncloud.platform.environment import LocalServers
+from penncloud.platform.monitoring import tracing
 from penncloud.platform.process import real_environment
 from penncloud.store.client.cluster_table import ClusterTable
 from penncloud.store.client.snapshot import ClusterSnapshot
@@ -184,6 +185,22 @@ class LocalTableContract(StoredTableContract):
         for _ in range(3 * TURN_READS):
             await self.table.get(b"row", b"c")
         self.assertTrue(other.called)
+
+    async def test_loop_of_reads_does_not_delay_the_reads_of_another_request(self):
+        await self.table.put(b"row", b"c", b"v")
+
+        async def loop():
+            for _ in range(3 * TURN_READS):
+                await self.table.get(b"row", b"c")
+
+        with tracing.context("long"):
+            looping = Deferred.fromCoroutine(loop())
+        with tracing.context("short"):
+            read = Deferred.fromCoroutine(self.table.get(b"row", b"c"))
+        was_waiting = not looping.called, not read.called
+        await looping
+        await read
+        self.assertEqual(was_waiting, (True, False))
 
     async def test_stored_value_does_not_follow_the_buffer_of_its_caller(self):
         value = bytearray(b"old")
