@@ -73,11 +73,16 @@ class Namespaces:
 
     @classmethod
     async def read(cls, mailboxes: SharedMailboxes, user: str, names: Sequence[str]) -> Namespaces:
-        """Load a user's folder list, plus their groups' folders if `names` may refer to a shared one."""
+        """Load a user's folders, and those of the shared mailboxes that `names` need. No names: of all."""
         access = mailboxes.own(user)
-        own = ListedMailbox(access, await access.mailbox.overview())
-        needs_shared = not names or any(each.startswith(_SHARED) for each in names)
-        return cls(own, await mailboxes.of(user, own.overview) if needs_shared else ())
+        owners = {_owner_in(each) for each in names if each.startswith(_SHARED)}
+        named = await gather(mailboxes.find_shared(each, user) for each in sorted(owners))
+        # For other names, `shared_root` has to tell whether anything is shared.
+        needs_all = not names or not all(named)
+        own = ListedMailbox(access, await access.mailbox.overview(with_groups=needs_all))
+        if needs_all:
+            return cls(own, await mailboxes.of(user, own.overview))
+        return cls(own, [each for each in named if each])
 
     @property
     def shared_root(self) -> str:
@@ -169,3 +174,8 @@ class Namespaces:
             )
         else:
             await own.folder_list.subscribe(found.folder.id, is_subscribed=is_subscribed)
+
+
+def _owner_in(name: str) -> str:
+    """Return the second level of a name. In a shared folder's name, it is the owner of the mailbox."""
+    return name.partition(SEPARATOR)[2].partition(SEPARATOR)[0]

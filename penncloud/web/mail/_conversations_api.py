@@ -11,7 +11,7 @@ from penncloud.services.base.rights import Edit, Manage
 from penncloud.services.mail.bulk_changes import MAX_SELECTED, BulkChange, Uid
 from penncloud.services.mail.conversations.lists import Conversation, NotGroupedYet
 from penncloud.services.mail.mailbox.cells import MAX_UID
-from penncloud.services.mail.mailbox.listings import shown_overview
+from penncloud.services.mail.mailbox.listings import with_unread_counts
 from penncloud.services.mail.mailbox.mailbox import find_status
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
@@ -87,7 +87,7 @@ async def list_conversations(
 ) -> Page[ConversationInfo]:
     """List the conversations of a folder, the newest first."""
     mailbox = (await open_mailbox(call, owner)).mailbox
-    folders = (await shown_overview(mailbox)).folders
+    folders = (await with_unread_counts(mailbox, await mailbox.overview())).folders
     found, after = await call.cloud.mail.conversations(mailbox).page(
         folders, folder, before=paging.after, limit=paging.limit
     )

@@ -97,7 +97,7 @@ class MailCopies(MessagePages):
     async def _kept_folders(self, user: str) -> list[_KeptFolder]:
         """Return the user's inbox, those of their groups, and then their other folders with messages."""
         own = MailboxLocation(self._cloud.mail.shared.own(user))
-        overview = await own.access.mailbox.overview()
+        overview = await own.access.mailbox.overview(with_groups=True)
         inbox = next(each.folder for each in overview.folders if each.folder.id == INBOX)
         shared = await self._cloud.mail.shared.of(user, overview, only_inbox=True)
         is_grouped = overview.shows_conversations

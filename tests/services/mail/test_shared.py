@@ -49,7 +49,9 @@ class SharedMailboxTests(TestCase):
         await self.cloud.deletions.start_group("info", actor="admin", erase_now=True)
         await self.cloud.deletions.complete("info")
         self.assertEqual(self.world.rows(b"mail/info") + self.world.rows(b"message/"), [])
-        self.assertEqual((await self.world.mail.mailbox("bob").overview()).groups, [])
+        self.assertEqual(
+            (await self.world.mail.mailbox("bob").overview(with_groups=True)).groups, []
+        )
 
     async def test_heir_gets_the_mail_and_the_address(self):
         await self.cloud.deletions.start_group("info", "carol", actor="admin", erase_now=True)

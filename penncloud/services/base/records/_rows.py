@@ -190,6 +190,15 @@ class ReadOnlyRow:
             {cell.col: cell for cell in await self._all(span, lambda page: page._cells)}, {}
         )
 
+    async def load_around(self, span: Span[Any, Any], gap: Span[Any, Any]) -> Loaded:
+        """Like `load_all`, but the cells of `gap`, which lies within the span, may be left out."""
+        parts = span.to_start_of(gap), span.from_end_of(gap)
+        loaded = await self.load((), [each.first(PAGE_CELLS) for each in parts])
+        pages = [loaded.page(each) for each in parts]
+        if any(each.more for each in pages):
+            return await self.load_all(span)
+        return Loaded({cell.col: cell for each in pages for cell in each._cells}, {})
+
     async def page(
         self, span: Span[_K, _V], limit: int, *, reverse: bool = False, max_value: int | None = None
     ) -> Records[_K, _V]:

@@ -405,8 +405,13 @@ def _append(listing: Listing, message: MessageFlags) -> None:
 
 
 async def shown_overview(mailbox: Mailbox[Read], *, only_inbox: bool = False) -> Overview:
-    """Return a mailbox's overview with the unread counts that webmail shows, usually with no extra read."""
-    overview = await (mailbox.inbox_overview() if only_inbox else mailbox.overview())
+    """Return a mailbox's overview for a page of webmail, with its groups and `with_unread_counts`."""
+    read = mailbox.inbox_overview() if only_inbox else mailbox.overview(with_groups=True)
+    return await with_unread_counts(mailbox, await read)
+
+
+async def with_unread_counts(mailbox: Mailbox[Read], overview: Overview) -> Overview:
+    """Return an overview with the unread counts that webmail shows, usually with no extra read."""
     if overview.inbox_view:
         overview = evolve(overview, unread_by_view=await _unread_by_view(mailbox, overview))
     found = await find_unseen_deleted(mailbox, [x for x in overview.folders if x.may_have_deleted])

@@ -114,14 +114,15 @@ class Overview:
     """A mailbox's folders in creation order, and the owner's webmail display settings.
 
     `groups` and users may share a mailbox with the owner, see `shared_mailboxes`. For `stamp`, see
-    `overview_stamp`. `delegates` includes expired ones until their job has run.
+    `overview_stamp`. Both are empty unless they were requested `with_groups`.
+    `delegates` includes expired ones until their job has run.
     With an `inbox_view`, `shown_overview` counts `unread_by_view` for the views that have mail of the inbox.
     """
 
     folders: list[FolderStatus]
     has_reading_pane: bool
     shows_conversations: bool
-    groups: Sequence[str]
+    groups: Sequence[str] = ()
     labels: Sequence[Label] = ()
     stamp: str = ""
     inbox_view: str = ""
@@ -280,28 +281,36 @@ class Mailbox(Generic[Checked]):
         """Return all folders in the order of their creation."""
         return (await self.overview()).folders
 
-    async def overview(self) -> Overview:
-        """Return the folders and the webmail display settings, with one read."""
-        loaded = await self.row.load_all(OVERVIEW)
+    async def overview(self, *, with_groups: bool = False) -> Overview:
+        """Return the folders and the webmail display settings, with one read.
+
+        `with_groups` costs a cell for each mailbox that is shared with the owner.
+        """
+        loaded = await self._load_overview(with_groups)
         if not loaded[FOLDERS]:
             await self.row.open()
-            loaded = await self.row.load_all(OVERVIEW)
+            loaded = await self._load_overview(with_groups)
         versions = [each.version for each in loaded.within(OVERVIEW)]
         version = max(versions)
         return Overview(
             [_status(each, loaded, version) for each in loaded[FOLDERS].value or ()],
             has_reading_pane=not loaded[READING_PANE],
             shows_conversations=not loaded[CONVERSATIONS],
-            groups=loaded.within(SHARED).keys(),
+            groups=loaded.within(SHARED).keys() if with_groups else (),
             labels=loaded[LABELS].value or (),
-            stamp=overview_stamp(versions),
+            stamp=overview_stamp(versions) if with_groups else "",
             delegates=loaded[DELEGATES].value or (),
             was_delegated=bool(loaded[DELEGATES]),
             inbox_view=loaded[INBOX_VIEW].value_or(""),
         )
 
+    async def _load_overview(self, with_groups: bool) -> Loaded:
+        if with_groups:
+            return await self.row.load_all(OVERVIEW)
+        return await self.row.load_around(OVERVIEW, SHARED)
+
     async def inbox_overview(self) -> Overview:
-        """Like `overview`, but labels and other folders may be left out, so that they cost little."""
+        """Like `overview` with groups, but labels and other folders may be left out to save time."""
         counters = counters_of(INBOX)
         loaded = await self.row.load(
             [FOLDERS, READING_PANE, CONVERSATIONS, INBOX_VIEW, *counters],
@@ -309,7 +318,7 @@ class Mailbox(Generic[Checked]):
         )
         folders, groups = loaded[FOLDERS].value, loaded.page(SHARED)
         if folders is None or groups.more:
-            return await self.overview()
+            return await self.overview(with_groups=True)
         version = max(loaded[each].version for each in counters)
         return Overview(
             [_status(find_folder(folders, INBOX), loaded, version)],

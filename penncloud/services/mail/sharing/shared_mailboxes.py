@@ -192,7 +192,7 @@ class SharedMailboxes:
     async def of(
         self, user: str, own: Overview, *, only_inbox: bool = False
     ) -> list[ListedMailbox]:
-        """Return the mailboxes that others share with a user. `own` is the overview of the user's one."""
+        """Return the mailboxes that others share with a user. `own` is the user's overview, with groups."""
         groups = await self._common.groups.find_all(own.groups) if own.groups else []
         joined = [each for each in groups if user in each.members]
         asked = [(each.name, only_inbox and each.has_mailbox) for each in joined]
@@ -200,11 +200,21 @@ class SharedMailboxes:
         found = [
             ListedMailbox(MailboxAccess(self._mailbox(group.name), user, group), overview)
             for group, overview in zip(joined, overviews, strict=True)
-            if overview and (group.has_mailbox or any(x.messages for x in overview.folders))
+            if overview and _is_listed(group, overview)
         ]
         users = sorted(set(own.groups) - {each.name for each in groups})
         delegated = await gather(self._listed_delegated(each, user, only_inbox) for each in users)
         return [each for each in (*found, *delegated) if each is not None]
+
+    async def find_shared(self, name: str, user: str) -> ListedMailbox | None:
+        """Return one of the mailboxes `of` a user by its `MailboxAccess.name`, without unread counts."""
+        with suppress(NoSuchMailbox, MailboxClosed):
+            access = await self.open(name, user)
+            if access.is_shared:
+                overview = await access.mailbox.overview()
+                if access.group is None or _is_listed(access.group, overview):
+                    return ListedMailbox(access, overview)
+        return None
 
     async def _listed_delegated(
         self, owner: str, user: str, only_inbox: bool
@@ -217,10 +227,18 @@ class SharedMailboxes:
 
     async def follow_push(self, user: str, *, has_push: bool) -> None:
         """Turn push notifications for new mail on or off for a user's mailboxes. Raises MailboxClosed."""
-        for each in await self.all(user):
-            # Other members of a group may have devices.
-            if not each.access.is_shared or (has_push and each.access.group):
-                await _set_has_push(self._mailbox(each.access.owner), has_push)
+        mailboxes = await self.all(user, only_inbox=True)
+        await _set_has_push(self._mailbox(user), has_push)
+        if not has_push:  # Other members of a group may have devices.
+            return
+        groups = [each.access.owner for each in mailboxes if each.access.group]
+        states = await self._common.reads.map(self._has_push, groups)
+        for name, is_on in zip(groups, states, strict=True):
+            if not is_on:
+                await _set_has_push(self._mailbox(name), True)
+
+    async def _has_push(self, owner: str) -> bool:
+        return (await read_settings(self._mailbox(owner))).has_push
 
     async def _overview(self, asked: tuple[str, bool]) -> Overview | None:
         owner, only_inbox = asked
@@ -271,6 +289,10 @@ class SharedMailboxes:
             await self._mailbox(user).row.write([SHARED[name].mark()])
         if await self._common.notifications.has_push(user):
             await _set_has_push(self._mailbox(name), True)
+
+
+def _is_listed(group: Group, overview: Overview) -> bool:
+    return group.has_mailbox or any(each.messages for each in overview.folders)
 
 
 async def _set_has_push(mailbox: Mailbox[Edit], has_push: bool) -> None:
