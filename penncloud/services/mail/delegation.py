@@ -66,6 +66,8 @@ PAGE: Final = "/mail/delegates"
 _KIND: Final = "mail_delegates"  # of `Revocable`
 _DAY_S: Final = 86_400.0
 _MAX_SEARCHES: Final = 20
+# In a mailbox with more messages, the job searches for private mail, so that the request need not wait.
+MAX_SEARCHED_AT_ONCE: Final = 200
 _SHOWN_PIECES: Final = 4
 
 
@@ -94,7 +96,10 @@ class Delegation:
         return page.values(), page[-1].key if page.more else None
 
     async def grant(self, owner: str, user: str, until: float, requester: Requester) -> Delegate:
-        """Add a delegate, or change the end. Raises BadDelegation, UpgradePending, AccessChanged."""
+        """Add a delegate, or change the end. Raises BadDelegation, UpgradePending, AccessChanged.
+
+        Access to a large mailbox begins later, when the job has withheld the private mail.
+        """
         common, mailbox = self._common, self._mailbox(owner)
         await common.migrations.require_finalized(NEW_FORMATS)
         new = await self._checked(owner, user, until)
@@ -111,7 +116,6 @@ class Delegation:
 
         await common.jobs.expect_change(DELEGATION, owner)
         await self._mailbox(user).row.write([SHARED[owner].mark()])
-        is_new = all(each.user != user for each in await self.delegates(owner))
         await self._change(mailbox, add)
         try:  # A revocation of the requester's credentials may have missed the new delegate.
             await account_for(common.table, owner, requester)
@@ -121,10 +125,9 @@ class Delegation:
         await common.audit.record(owner, "delegate mail", f"{owner} to {user}")
         title = tr("{name} can read and answer your mail", name=account_name(user))
         await common.credential_issuer.announce(owner, title, PAGE)
-        await self._admit(mailbox)
+        if sum(each.messages for each in await mailbox.folders()) <= MAX_SEARCHED_AT_ONCE:
+            await self._admit(mailbox)
         await common.jobs.schedule(DELEGATION, owner)
-        if is_new:
-            await self._tell_delegate(owner, user)
         return new
 
     async def _checked(self, owner: str, user: str, until: float) -> Delegate:
@@ -137,16 +140,16 @@ class Delegation:
             raise BadDelegation(tr("choose a last day between today and a year from now"))
         return Delegate(account.identity, max(now, account.created), until)
 
-    async def _tell_delegate(self, owner: str, user: str) -> None:
+    async def _tell_delegate(self, owner: str, delegate: Delegate) -> None:
         notification = Notification(
-            key=teamwork_key(owner, f"delegated/{int(self._common.environment.now())}"),
+            key=teamwork_key(owner, f"delegated/{int(delegate.since)}"),
             kind=TEAMWORK.name,
             title=tr("You can read and answer the mail of {name}", name=account_name(owner)),
             text="",
             url=f"/mail/@{self._common.renamed.username(owner)}",
             actor=owner,
         )
-        await self._common.notifications.add(user, notification)
+        await self._common.notifications.add(delegate.user, notification)
 
     # -- the end of access -------------------------------------------------------------------------
 
@@ -228,13 +231,16 @@ class Delegation:
         return message, b"".join((await row.page(PIECES.under(id_), _SHOWN_PIECES)).values())
 
     async def _admit(self, mailbox: Mailbox[Manage]) -> None:
-        """Give access to the new delegates, after the private mail has been withheld."""
+        """Give access to the new delegates and tell them, after the private mail has been withheld."""
         waiting = [x for x in await mailbox.row.get(DELEGATES) or () if not x.is_ready]
-        if waiting:
-            await _withhold_all(mailbox)
-            await self._change(
-                mailbox, lambda old: [replace(x, is_ready=True) if x in waiting else x for x in old]
-            )
+        if not waiting:
+            return
+        await _withhold_all(mailbox)
+        await self._change(
+            mailbox, lambda old: [replace(x, is_ready=True) if x in waiting else x for x in old]
+        )
+        for each in waiting:
+            await self._tell_delegate(mailbox.name, each)
 
     async def follow_transfer(self, owner: str) -> None:
         """Withhold the private messages among those that an owner has inherited."""

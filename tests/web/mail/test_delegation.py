@@ -9,9 +9,11 @@ from urllib.parse import urlencode
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR
 from penncloud.services.base.migrations import DataVersion, UpgradePending
 from penncloud.services.base.restoration import Restoration
+from penncloud.services.mail.delegation import MAX_SEARCHED_AT_ONCE
 from penncloud.services.mail.later.snoozing import snooze
 from penncloud.services.mail.mailbox.withheld import PIECES
 from tests.edits.open_form import OpenForm
+from tests.harness.costs import count_reads
 from tests.rights.servers import Servers
 from tests.rights.world import PASSWORD
 from tests.services.backups.restoring import back_up, restore
@@ -234,6 +236,18 @@ class PrivateMailTests(DelegationCase):
         self.grant()
         self.send_link()
         self.assert_withheld(2)
+
+    def test_access_to_a_large_mailbox_begins_after_the_job(self):
+        self.send_link()
+        for _ in range(MAX_SEARCHED_AT_ONCE):
+            self.ann.do("IMAP APPEND Junk {14+}\r\nSubject: a\r\n\r\n")
+        body_reads = count_reads(self.servers.table, b"message/")
+        self.grant()
+        self.assertLess(body_reads["requests"], 10)
+        self.assertEqual(self.bob.ask("GET /mail/@ann").status, 404)
+        self.world.settle()
+        self.assert_withheld(1)
+        self.assertIn("You can read and answer the mail of ann", self.notifications(self.bob))
 
     def test_a_real_reset_that_a_colleague_forwards(self):
         self.ann.do("POST /account/recovery", address="ken@penncloud", password=PASSWORD)
