@@ -262,6 +262,16 @@ class Source:
 
 
 @frozen
+class StoredNotifications:
+    """The contents of a user's row. `dismissed` has digests of keys. See also `UserNotifications`."""
+
+    notifications: Sequence[Notification]
+    settings: Settings
+    push_since: float
+    dismissed: Sequence[bytes]
+
+
+@frozen
 class UserNotifications:
     """The notifications of a user, the newest first.
 
@@ -410,10 +420,20 @@ class Notifications:
         """Return a user's new notifications like `news`, including those of disabled features."""
         return await self._read_news(user, self.sources)
 
+    async def stored(self, user: str) -> StoredNotifications:
+        """Return what is stored for a user, with one read. No source has confirmed it, so do not show it."""
+        columns = [SETTINGS, _HAS_PUSH, _DISMISSED]
+        loaded = await self._row(user).load(columns, [_NEW.first(_MAX_READ)])
+        return StoredNotifications(
+            notifications=loaded.page(_NEW).values(),
+            settings=loaded[SETTINGS].value or Settings(),
+            push_since=loaded[_HAS_PUSH].value_or(0),
+            dismissed=loaded[_DISMISSED].value_or(()),
+        )
+
     async def _read_news(self, user: str, sources: Sequence[Source]) -> UserNotifications:
-        row = self._row(user)
-        loaded = await row.load([SETTINGS, _HAS_PUSH, _DISMISSED], [_NEW.first(_MAX_READ)])
-        settings, stored = loaded[SETTINGS].value or Settings(), loaded.page(_NEW).values()
+        loaded = await self.stored(user)
+        settings, stored = loaded.settings, loaded.notifications
         wanted = defaultdict(list)
         for each in stored:
             if settings.level(each.kind) != "off":
@@ -424,7 +444,7 @@ class Notifications:
             digest = hashlib.sha256(msgspec.json.encode((own, settings))).digest()
             questions[user, source.name, digest] = partial(source.current, user, own, settings)
         answers = await self._answers.get_many(questions)
-        hidden = set(loaded[_DISMISSED].value_or(()))
+        hidden = set(loaded.dismissed)
         found = [x for each in answers for x in each.notifications]
         if hidden:
             found = [each for each in found if _digest(each.key) not in hidden]
@@ -434,8 +454,8 @@ class Notifications:
             notifications=_newest_first(found)[:MAX_NOTIFICATIONS],
             counts={source.name: each.count for source, each in zip(sources, answers, strict=True)},
             settings=settings,
-            push_since=loaded[_HAS_PUSH].value_or(0),
-            rows=[row.name, *(each for answer in answers for each in answer.rows)],
+            push_since=loaded.push_since,
+            rows=[NOTIFICATIONS.row(user), *(each for answer in answers for each in answer.rows)],
             outdated=sorted({x.key for x in stored if x.source in known} - {x.key for x in found}),
             response_urls={k: url for x in answers for k, url in x.response_urls.items()},
             shown_counts={

@@ -7,7 +7,7 @@ only once.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from datetime import tzinfo
 from typing import Final
 from urllib.parse import urljoin
@@ -24,6 +24,8 @@ from penncloud.services.base.notifications import (
     NOTIFICATIONS,
     PUSH,
     Notification,
+    Settings,
+    StoredNotifications,
     UserNotifications,
 )
 from penncloud.services.base.records import Column, Row, json_of
@@ -58,6 +60,10 @@ class Announced(Stored, frozen=True):
 
     def has(self, notification: Notification) -> bool:
         return notification.time < self.time - _MARGIN_S or notification.key in self.keys
+
+    def next_mail(self, notification: Notification) -> float:
+        """Return when a notification may be mailed, if the last mail was sent at `time`."""
+        return max(notification.time + MISSED_AFTER_S, self.time + MAIL_PAUSE_S)
 
     def corrected(self, now: float, notifications: Sequence[Notification]) -> Announced:
         """Reset a `time` that is in the future, which would mark all new notifications as sent."""
@@ -132,34 +138,57 @@ class Announcer:
             await row.delete_all()
         if account is None or account.disabled:
             return None
-        news = await notifications.news(user)
-        if news.outdated:
-            await notifications.clear(user, "", set(news.outdated).__contains__)
-        if news.has_push:
+        stored = await notifications.stored(user)
+        if stored.push_since:
             # The process that has changed something may have died before it did this.
             for source in notifications.sources:
                 await source.follow_push(user, has_push=True)
             await self._common.jobs.schedule(PUSH, user)
+        if not stored.notifications:
+            return None
+        if (due := await self._check_due(user, stored)) > self._common.environment.now():
+            return due
+        news = await notifications.news(user)
+        if news.outdated:
+            await notifications.clear(user, "", set(news.outdated).__contains__)
         # The mail quotes chat, and can leave the cloud.
         if account.has_lapsed(self._common.environment.now()):
             return None
-        return None if news.settings.missed_mail == "off" else await self._mail(account, news)
+        return await self._mail(account, news)
+
+    async def _check_due(self, user: str, stored: StoredNotifications) -> float:
+        """Return when the sources should confirm the notifications, which takes many reads.
+
+        That is when a mail may be due, or when no notification has arrived for a while.
+        """
+        now = self._common.environment.now()
+        newest = max(each.time for each in stored.notifications)
+        if is_ahead(newest, now):
+            return now
+        mailed = await self._mailed(user, stored.notifications)
+        missed = self._mailable(stored.notifications, stored.settings)
+        mails_due = [mailed.next_mail(each) for each in missed if not mailed.has(each)]
+        return min([newest + MISSED_AFTER_S, *mails_due])
+
+    async def _mailed(self, user: str, notifications: Sequence[Notification]) -> Announced:
+        mailed = await self._row(user).get(_MAILED, Announced())
+        return mailed.corrected(self._common.environment.now(), notifications)
+
+    def _mailable(self, found: Iterable[Notification], settings: Settings) -> list[Notification]:
+        if settings.missed_mail == "off":
+            return []
+        kinds = {each.name for each in self._common.notifications.kinds if each.is_mailed}
+        return [x for x in found if x.kind in kinds and settings.level(x.kind) == "alert"]
 
     async def _mail(self, account: Account, news: UserNotifications) -> float | None:
         """Send the summary mail of missed notifications, or return the time at which it is due."""
         user, now = account.name, self._common.environment.now()
-        kinds = {each.name for each in self._common.notifications.kinds if each.is_mailed}
-        mailed = await self._row(user).get(_MAILED, Announced())
-        mailed = mailed.corrected(now, news.notifications)
-        missed = [
-            each
-            for each in reversed(news.notifications)
-            if each.kind in kinds and news.settings.level(each.kind) == "alert"
-        ]
+        mailed = await self._mailed(user, news.notifications)
+        missed = self._mailable(reversed(news.notifications), news.settings)
         fresh = [each for each in missed if not mailed.has(each)]
         if not fresh:
             return None
-        due = max(fresh[0].time + MISSED_AFTER_S, mailed.time + MAIL_PAUSE_S)
+        due = mailed.next_mail(fresh[0])
         if later := (due if due > now else await self.quiet_end(user, news)):
             return later
         address = self._common.renamed.address(user)
