@@ -49,6 +49,8 @@ async def _delete(
     deletion: Callable[[list[Record[Any, str]]], list[SubOperation]],
 ) -> bool:
     """Delete the cells of a span up to a version. Return whether there are newer ones."""
+    if not version:  # Nothing expires before the first checkpoint.
+        return await row.has_any(span)
     old, has_newer = [], False
     async for each in row.scan(span, max_value=0):
         if each.version > version:
