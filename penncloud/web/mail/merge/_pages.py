@@ -11,6 +11,7 @@ from penncloud.platform.i18n import tr, translate
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.formats.tables.sources import TableFile
 from penncloud.services.mail.mailbox.folders import DRAFTS
+from penncloud.services.mail.mailbox.mailbox import MailboxMessage, find_status
 from penncloud.services.mail.merge.merges import STATUS_LABELS, Merges, Source, reasons
 from penncloud.services.mail.merge.records import ACCEPTABLE, BadMerge
 from penncloud.services.mail.merge.sender import KEPT_DAYS
@@ -18,6 +19,7 @@ from penncloud.services.mail.merge.tables import MAX_ROWS
 from penncloud.services.mail.message import html, plain_text
 from penncloud.services.mail.sending.sending import REFUSALS
 from penncloud.services.mail.sending.templates import list_templates
+from penncloud.services.mail.sharing.shared_mailboxes import ListedMailbox
 from penncloud.web.core.application import see_other, send_download
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.encodings import TextUpload
@@ -35,6 +37,13 @@ _LISTED_DRAFTS: Final = 50
 _PAGE: Final = 50
 
 
+async def _drafts(listed: ListedMailbox) -> list[MailboxMessage]:
+    if not find_status(listed.overview.folders, DRAFTS).messages:
+        return []
+    drafts, _ = await listed.access.mailbox.page(DRAFTS, limit=_LISTED_DRAFTS)
+    return [each for each in drafts if not each.is_deleted]
+
+
 @frozen
 class MergePages:
     _context: WebContext
@@ -48,11 +57,8 @@ class MergePages:
             access = listed.access
             folders = [each.folder for each in listed.overview.folders]
             templates, _ = await list_templates(access.mailbox, folders)
-            drafts, _ = await access.mailbox.page(DRAFTS, limit=_LISTED_DRAFTS)
-            drafts = [each for each in drafts if not each.is_deleted]
+            drafts = await _drafts(listed)
             mailboxes.append({"owner": access.owner, "templates": templates, "drafts": drafts})
-            if access.group and access.can_edit:
-                senders += await mail.addresses.sender_addresses(access.owner)
         return self._context.page(
             request,
             "mail/merge_start.html",
@@ -60,7 +66,7 @@ class MergePages:
             422,
             typed=request.form() if problem else request.query,
             mailboxes=mailboxes,
-            senders=list(dict.fromkeys(senders)),
+            senders=senders,
             forms=await answered_forms(self._context, request),
             merges=await self._merges.all(user),
             kept_days=KEPT_DAYS,
