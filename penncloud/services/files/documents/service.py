@@ -76,7 +76,9 @@ class Documents:
     ) -> Document[Read]:
         """Like `open_file`, with what `Visitor.find` has just returned."""
         folder, file = found
-        document_id = await self.ensure(address, as_text=as_text)
+        document_id = await self._find_ready(address, file, as_text=as_text)
+        if document_id is None:
+            document_id = await Documents(self.trees.direct).ensure(address, as_text=as_text)
         author = await visitor.identify(self.trees)
         return Document(
             id=document_id,
@@ -87,6 +89,17 @@ class Documents:
             file=file,
             row=self.row(document_id),
         )
+
+    async def _find_ready(self, address: Address, file: Entry, *, as_text: bool) -> str | None:
+        """Return the id of the document of a file that was just read, unless `ensure` has work to do."""
+        row = self.trees.tree(address.owner).row
+        mark, move = await row.read_many((MARKS[address.entry_id], MOVES[address.entry_id]))
+        if mark.value is None or move:
+            return None
+        head = await self.row(mark.value.document_id).get(HEAD)
+        if head is None or head.address != address or (as_text and head.etag != file.etag):
+            return None
+        return mark.value.document_id
 
     async def readings(self, document: Document[Read]) -> list[Reading]:
         """Return the readings of a document's file, or [] if it is Unicode."""

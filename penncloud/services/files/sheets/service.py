@@ -17,9 +17,9 @@ from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import KeyedLock, retry_on_conflict
 from penncloud.services.base.idempotency import IdempotencyMarks
 from penncloud.services.base.records import Row
-from penncloud.services.base.rights import Edit, Manage, Read
+from penncloud.services.base.rights import Edit, Level, Manage, Read
 from penncloud.services.files.contents.text_formats import NotEditable
-from penncloud.services.files.documents.access import Document, Visitor
+from penncloud.services.files.documents.access import Document, User, Visitor
 from penncloud.services.files.documents.following import follow
 from penncloud.services.files.documents.history_deletion import HistoryDeletion
 from penncloud.services.files.documents.replica import NoSuchDocument
@@ -27,6 +27,7 @@ from penncloud.services.files.documents.rows import HEAD
 from penncloud.services.files.documents.service import Documents
 from penncloud.services.files.documents.unsaved import unsaved_content
 from penncloud.services.files.home.addresses import Address
+from penncloud.services.files.home.home import Home
 from penncloud.services.files.sheets.changes import (
     BadChange,
     extents_after,
@@ -50,7 +51,8 @@ from penncloud.services.files.sheets.saving import Saver, Workbooks, digest_of, 
 from penncloud.services.files.sheets.values import SheetValues
 from penncloud.services.files.tree.cells import new_id
 from penncloud.services.files.tree.document_marks import MARKS
-from penncloud.services.files.tree.entries import Entry, NoSuchEntry
+from penncloud.services.files.tree.entries import Denied, Entry, NoSuchEntry, ReadOnly
+from penncloud.services.files.tree.paths import PrefetchOptions
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.files.writing.script_values import ScriptValues
 from penncloud.services.formats.readings import Reading, readings_of
@@ -123,6 +125,23 @@ class Sheets:
         folder, file = await visitor.find(self.trees, address)
         _kind(file)
         return await self._documents.open_found(visitor, address, (folder, file), as_text=False)
+
+    async def open_path(
+        self, home: Home, names: Sequence[str], level: type[Level]
+    ) -> Document[Level]:
+        """Like `open_file`, for a path. It takes fewer reads if `home` is from `Files.for_request`."""
+        await home.own.read_ahead(names, PrefetchOptions(is_file=True))
+        place, folder, entry = await home.places.walk(names)
+        file = place.seen_on_path(entry, names)
+        if level.right > Read.right and not file.can_change:
+            raise ReadOnly
+        if file.hides_view:
+            raise Denied("download")
+        _kind(file)
+        document = await Documents(home.places.trees).open_found(
+            User(home.own.user), Address(place.tree.user, entry.id), (folder, file), as_text=False
+        )
+        return document.require(level)
 
     def turn(self, document_id: str, work: str) -> AbstractAsyncContextManager[bool]:
         """Return this process's lock for one kind of work on a spreadsheet."""

@@ -10,10 +10,8 @@ from msgspec import Meta
 from penncloud.services.base.idempotency import KEPT_DAYS
 from penncloud.services.base.rights import Edit, Level, Read
 from penncloud.services.files.contents.text_formats import NotEditable
-from penncloud.services.files.documents.access import User
 from penncloud.services.files.documents.service import BeingMoved
 from penncloud.services.files.feature import FilesFeature
-from penncloud.services.files.home.addresses import addresses_of
 from penncloud.services.files.public_forms import names_in
 from penncloud.services.files.sheets.cells import BadRange, Cells, NoSpace, Place, WouldDamage
 from penncloud.services.files.sheets.changes import BadChange
@@ -113,12 +111,9 @@ async def append_rows(
 
 
 async def _open(call: Call, path: str, level: type[Level]) -> Cells[Level]:
-    home, sheets = call.cloud.files.home(call.user), call.cloud.feature(FilesFeature).sheets
-    file = await home.lookup(names_in(path))
-    if level.right > Read.right and not file.can_change:
-        raise ReadOnly
-    (address,) = await addresses_of(home.places, [file])
-    return Cells(sheets, (await sheets.open_file(User(call.user), address)).require(level))
+    home = call.cloud.files.for_request(call.rights.account).home(call.user)
+    sheets = call.cloud.feature(FilesFeature).sheets
+    return Cells(sheets, await sheets.open_path(home, names_in(path), level))
 
 
 def mount_cells(app: Application, context: WebContext) -> None:
