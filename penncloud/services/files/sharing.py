@@ -6,6 +6,7 @@ can change or end all of its shares and links.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Sequence
 from datetime import date, tzinfo
 from typing import Final, Generic, TypeVar
@@ -18,6 +19,7 @@ from penncloud.platform.i18n import Listed, Number, account_name, tr
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.idempotency import day_of
 from penncloud.services.base.mail_causes import undelivered
+from penncloud.services.base.read_ahead import ReadAhead
 from penncloud.services.base.rights import SYSTEM, Edit, Manage, NotAllowed, Read
 from penncloud.services.base.throttle import Limit, TooManyAttempts
 from penncloud.services.common import Common
@@ -63,7 +65,7 @@ from penncloud.services.identity.groups import find_group, group_members
 from penncloud.services.identity.guests.recipients import invite_addresses, is_outsider, stored_name
 from penncloud.services.identity.links.limits import Limits
 from penncloud.services.identity.links.link import last_day_of
-from penncloud.services.identity.rows import is_guest
+from penncloud.services.identity.rows import USER_ROWS, is_guest
 from penncloud.store.table import Conflict, SubOperation
 
 MAX_USERS_AT_ONCE: Final = 100
@@ -223,10 +225,13 @@ class Sharing:
     async def find_link(self, user: str, token: str) -> ManagedShare[Link]:
         """Return a link that a user can change. Raises NoSuchLink."""
         owner = await find_link_owner(self._common.table, token)
-        for origin in [self._own(user)] if owner == user else await self.origins(user):
-            if origin.owner == owner:
-                return ManagedShare(origin, await origin.shares.find_link(token))
-        raise NoSuchLink
+        origin = self._own(user)
+        if owner != user:
+            team = await self._files.home(user).teams.find(owner)
+            if team is None or not team.can_edit:
+                raise NoSuchLink
+            origin = self._of_team(team)
+        return ManagedShare(origin, await origin.shares.find_link(token))
 
     async def access_list(self, user: str, entry: Entry) -> AccessList:
         """Return who can open an entry that a user may share. Raises NotYours."""
@@ -238,9 +243,10 @@ class Sharing:
         """Return who can open a folder, or None if it is gone or the user may not know that."""
         home = self._files.home(user)
         try:
-            return await self.access_list(
-                user, await home.lookup((await home.folder(folder_id)).names)
-            )
+            names = (await home.folder(folder_id)).names
+            # For the ETag of the root, `lookup` would read everything that is shared with the user.
+            folder = await home.lookup(names) if names else await home.own.root()
+            return await self.access_list(user, folder)
         except FilesError:
             return None
 
@@ -281,25 +287,33 @@ class Sharing:
         self, given: Sequence[ManagedShare[_Access_co]]
     ) -> list[ManagedShare[_Access_co]]:
         """Fill in the remaining fields of shares and links, such as the path of their entries."""
-        found = {}
-        for origin in dict.fromkeys(each.origin for each in given):
-            ids = {each.access.entry_id for each in given if each.origin == origin}
-            for folder, entry in await Locator(self._files.tree(origin.owner)).entries(ids):
-                found[origin, entry.id] = origin.seen(folder, entry)
         addresses = await self._common.guests.addresses(
             x.access.user for x in given if isinstance(x.access, Share)
         )
+        # A few members make most links of a team.
+        accounts = ReadAhead(self._common.table)
         return [
             evolve(
                 each,
-                found=found.get((each.origin, each.access.entry_id)),
-                is_orphaned=await self._is_orphaned(each),
+                is_orphaned=await self._is_orphaned(each, accounts),
                 address=addresses.get(each.access.user, "")
                 if isinstance(each.access, Share)
                 else "",
             )
-            for each in given
+            for each in await self._with_entries(given)
         ]
+
+    async def _with_entries(
+        self, given: Sequence[ManagedShare[_Access_co]]
+    ) -> list[ManagedShare[_Access_co]]:
+        ids = defaultdict(set)
+        for each in given:
+            ids[each.origin].add(each.access.entry_id)
+        found = {}
+        for origin, entry_ids in ids.items():
+            for folder, entry in await Locator(self._files.tree(origin.owner)).entries(entry_ids):
+                found[origin, entry.id] = origin.seen(folder, entry)
+        return [evolve(x, found=found.get((x.origin, x.access.entry_id))) for x in given]
 
     async def ended_by_move(
         self, user: str, items: Sequence[Item], target_id: str
@@ -322,7 +336,7 @@ class Sharing:
                 continue  # The move reports it.
             origins = [] if source.tree.user == new_owner else await self._origins_at(user, source)
             moved = {(*above, each.name): each for each in items if each.folder == folder_id}
-            for given in await self.locate(await self.given(origins)):
+            for given in await self._with_entries(await self.given(origins)):
                 access, path = given.access, given.path or ()
                 limits = access if isinstance(access, Link) else access.terms
                 if (item := moved.get(path[: len(above) + 1])) and not limits.has_expired(now):
@@ -522,12 +536,14 @@ class Sharing:
     def _of_team(self, team: Team) -> Origin:
         return Origin(team.group.name, Shares(team.place.require(Manage).tree), team)
 
-    async def _is_orphaned(self, given: ManagedShare[Share | Link]) -> bool:
+    async def _is_orphaned(self, given: ManagedShare[Share | Link], accounts: ReadAhead) -> bool:
         team, link = given.origin.team, given.access
         if team is None or not isinstance(link, Link):
             return False
+        for maker in FILE_LINK.makers(team.group, link):
+            accounts.keep(USER_ROWS.open(accounts, maker))
         return await FILE_LINK.is_orphaned(
-            self._common.table, team.group, link, self._common.environment.now()
+            accounts, team.group, link, self._common.environment.now()
         )
 
     async def _check_recipient(

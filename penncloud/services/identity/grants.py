@@ -22,7 +22,7 @@ from __future__ import annotations
 import hashlib
 import math
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import compress
@@ -422,6 +422,22 @@ class Grants:
         """Return the grants that an owner has given, optionally for one item, including expired grants."""
         grants = await self._scan(feature, owner, item and f"{item}/")
         return [each for each in grants if each.item == item] if item else grants
+
+    async def given_for(self, feature: str, owner: str, items: Iterable[str]) -> list[Grant]:
+        """Like `given` for each of some items, such as the folders of a path. It mostly takes one read."""
+        row, given = self._open(feature, owner)
+        found = []
+        for some in chunks(sorted(set(items)), MAX_GET_RANGES):
+            spans = {item: given.starting_with(f"{item}/") for item in some}
+            loaded = await row.load(
+                [], [x.first(MAX_SCAN_CELLS // len(some)) for x in spans.values()]
+            )
+            for item, span in spans.items():
+                if (page := loaded.page(span)).more:
+                    found += await self.given(feature, owner, item)
+                else:
+                    found += [_grant(owner, x.key, x.value) for x in page if x.key[0] == item]
+        return found
 
     async def received(self, feature: str, name: str, *, is_group: bool = False) -> list[Grant]:
         """List the grants that a user has received, directly or through groups.

@@ -71,9 +71,8 @@ async def visible_versions(tree: Tree[Read], file: Entry) -> list[FileVersion]:
 
 async def present_moment(tree: Tree[Read], folder: Folder, file_id: str) -> Moment:
     """Return a moment that follows the file's present grants, for something that is stored in another row."""
-    grants = await tree.storage.grants.given(FILES, tree.user)
-    ids = {*folder.ids, file_id}
-    latest = max((each.since for each in grants if each.item in ids), default=0)
+    grants = await tree.storage.grants.given_for(FILES, tree.user, (*folder.ids, file_id))
+    latest = max((each.since for each in grants), default=0)
     return await with_owner(tree, Moment.at(folder, file_id, latest + 1))
 
 

@@ -117,13 +117,13 @@ class Teams:
 
     async def get(self, group: str) -> Team:
         """Return the folder of a group. Raises NoSuchEntry."""
-        if team := await self._read(group):
+        if team := await self.find(group):
             return team
         raise NoSuchEntry(tr("you have no such team folder"))
 
     async def at(self, place: Place[Read]) -> Team | None:
         """Return the user's team folder that contains an already resolved folder, or None."""
-        return await self._read(place.tree.user) if is_team_folder_id(place.shared) else None
+        return await self.find(place.tree.user) if is_team_folder_id(place.shared) else None
 
     async def containing(self, folder_id: str) -> Team | None:
         """Return the user's team folder that contains this folder or deleted item, or None."""
@@ -131,7 +131,8 @@ class Teams:
         place = await self._places.find_shared(shared) if is_team_folder_id(shared) else None
         return None if place is None else await self.at(place)
 
-    async def _read(self, name: str) -> Team | None:
+    async def find(self, name: str) -> Team | None:
+        """Return the folder of a group, or None if the user is no member."""
         own, folder_id = self._places.own, team_folder_id(name)
         group, mounts = await both(find_group(own.table, name), Locator(own).locations([folder_id]))
         return self._team(group, mounts[folder_id].name) if group and mounts else None

@@ -442,10 +442,10 @@ async def _may_reveal(source: Place[Read], target: Place[Read]) -> bool:
         return True
     if target.folder_id == ROOT:
         return False
-    shared = await Shares(tree).shared_ids()
-    entered = shared.intersection((await tree.folder(target.folder_id)).ids)
-    before = (await tree.folder(source.folder_id)).ids if entered and is_same_owner else ()
-    return not entered.issubset(before)
+    entered = set((await tree.folder(target.folder_id)).ids)
+    if is_same_owner:
+        entered -= set((await tree.folder(source.folder_id)).ids)
+    return bool(entered) and await Shares(tree).is_any_shared(entered)
 
 
 async def _check_arrival(

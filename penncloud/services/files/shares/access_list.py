@@ -180,7 +180,7 @@ async def read_access_list(
     depths = {stored_id(entry_id): depth for depth, (entry_id, _) in enumerate(path)}
     table, stored = tree.table, Shares(tree)
     (shares, links), owner = await both(
-        both(stored.grants(), stored.links()), find_owner(table, tree.user)
+        both(stored.grants_of(depths), stored.links()), find_owner(table, tree.user)
     )
     links = [each for each in links if each.entry_id in depths]
     states = await gather(FILE_LINK.state(table, owner, x, tree.now()) for x in links)
@@ -189,9 +189,7 @@ async def read_access_list(
         entry=entry,
         path=path,
         group=owner if isinstance(owner, Group) else None,
-        shares=sorted(
-            (x for x in shares if x.entry_id in depths), key=lambda x: -depths[x.entry_id]
-        ),
+        shares=sorted(shares, key=lambda x: -depths[x.entry_id]),
         links=list(zip(links, states, strict=True)),
         tree=tree,
     )

@@ -13,7 +13,7 @@ See also `links`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping, Sequence
 from contextlib import suppress
 from datetime import date
 from typing import Any, Final, Generic
@@ -60,7 +60,7 @@ from penncloud.services.files.tree.rows import FILES, NAME_ROWS, POINTER_ROWS
 from penncloud.services.files.tree.tree import Tree
 from penncloud.services.identity.accounts import find_person_account
 from penncloud.services.identity.audiences import AUDIENCE
-from penncloud.services.identity.grants import NO_TERMS, CannotGrant, Terms
+from penncloud.services.identity.grants import NO_TERMS, CannotGrant, Grant, Terms
 from penncloud.services.identity.group_changes import AccessStamp
 from penncloud.services.identity.groups import find_group, group_members
 from penncloud.services.identity.links.link import last_day_of
@@ -104,6 +104,19 @@ class Share:
         return "download" in self.terms.denied
 
 
+def _share_of(grant: Grant) -> Share:
+    return Share(
+        entry_id=grant.item,
+        user=grant.grantee,
+        is_group=grant.is_group,
+        can_edit=grant.can_edit,
+        created=grant.created,
+        terms=grant.terms,
+        audience=grant.audience,
+        is_paused=grant.is_paused,
+    )
+
+
 class Shares(Generic[Checked]):
     """Manages one owner's shares of files and folders with users and groups, and their public links.
 
@@ -119,19 +132,11 @@ class Shares(Generic[Checked]):
 
     async def grants(self, entry_id: str = "") -> list[Share]:
         """Return the owner's shares, or only those of an entry, including expired ones."""
-        return [
-            Share(
-                entry_id=x.item,
-                user=x.grantee,
-                is_group=x.is_group,
-                can_edit=x.can_edit,
-                created=x.created,
-                terms=x.terms,
-                audience=x.audience,
-                is_paused=x.is_paused,
-            )
-            for x in await self._grants.given(FILES, self._owner, entry_id)
-        ]
+        return list(map(_share_of, await self._grants.given(FILES, self._owner, entry_id)))
+
+    async def grants_of(self, entry_ids: Iterable[str]) -> list[Share]:
+        """Return the shares of some entries, including expired ones."""
+        return list(map(_share_of, await self._grants.given_for(FILES, self._owner, entry_ids)))
 
     async def right(self, entry_id: str, user: str) -> Right:
         """Return what a user may do with a shared file or folder, and with everything in it."""
@@ -397,6 +402,13 @@ class Shares(Generic[Checked]):
         now = self._environment.now()
         by_link = {link.entry_id for link in links if not link.has_expired(now)}
         return frozenset(by_link.union(x.entry_id for x in grants if not x.terms.has_expired(now)))
+
+    async def is_any_shared(self, entry_ids: Collection[str]) -> bool:
+        """Return whether one of some entries is among the `shared_ids`."""
+        now = self._environment.now()
+        if any(not each.terms.has_expired(now) for each in await self.grants_of(entry_ids)):
+            return True
+        return any(x.entry_id in entry_ids and not x.has_expired(now) for x in await self.links())
 
     async def create_link(
         self: Shares[Manage], entry: Entry, *, creator: str = "", **settings: Any
