@@ -24,6 +24,7 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.base.locks import Path
 from penncloud.services.base.rights import Read
 from penncloud.services.files.home.places import Place
+from penncloud.services.files.home.searches import shared_with_names
 from penncloud.services.files.search.name_search import NameSearch
 from penncloud.services.files.service import Files
 from penncloud.services.files.tree.entries import (
@@ -57,6 +58,10 @@ class Bounds:
     ids: Collection[str] | None = None  # in the tree of the owner
     id_prefix: str = ""
     word: str = ""  # is a part of the name, and has only letters and digits
+
+    @property
+    def has_word(self) -> bool:
+        return bool(fold(self.word).strip())
 
 
 @frozen
@@ -96,9 +101,13 @@ async def find_latest(
     place = await home.places.place(top.id)
     by_owner = defaultdict(list, {place.tree.user: [(place, top.names)]})
     if top.id == ROOT:
-        for shared, entry in await home.places.mounted():
+        mounted = await home.places.mounted()
+        searched = {shared.shared for shared, entry in mounted if entry.is_folder}
+        if query.bounds.has_word:
+            searched &= {x.shared for x in await shared_with_names(home.places, query.bounds.word)}
+        for shared, entry in mounted:
             results.offer((entry.name,), entry)
-            if entry.is_folder:
+            if shared.shared in searched:
                 by_owner[shared.tree.user].append((shared, (entry.name,)))
     searches = (_Search(tops, results, files.trees.memory.names) for tops in by_owner.values())
     await gather(search.run() for search in searches)
@@ -167,7 +176,7 @@ class _Search:
         has_times = (bounds.earliest, bounds.latest) != (-math.inf, math.inf)
         if bounds.ids is not None or bounds.id_prefix:
             await self._find_ids()
-        elif fold(bounds.word).strip() and await self._find_word():
+        elif bounds.has_word and await self._find_word():
             pass
         elif is_latest_first and (bounds.only_media or has_times):
             await self._find_by_time()

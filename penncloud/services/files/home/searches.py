@@ -26,7 +26,7 @@ async def search_names(
     """Return entries below a folder whose names contain all words of `query`, with their folders."""
     places = [await home.places.place(folder_id)]
     if folder_id == ROOT:
-        places += await _shared_with_names(home.places, query)
+        places += await shared_with_names(home.places, query)
     found: list[tuple[Folder, Entry]] = []
     for place in places:
         names = home.places.trees.memory.names
@@ -46,7 +46,7 @@ async def search_names(
     return found
 
 
-async def _shared_with_names(places: Places, query: str) -> list[Place[Read]]:
+async def shared_with_names(places: Places, query: str) -> list[Place[Read]]:
     """Return the shared folders that the user can see, and in which a name may match a query."""
     trees, sharers = places.trees.direct, await places.sharers()
     roots = await trees.reads.map(_root_version, [each.owner for each in sharers], trees)
