@@ -133,13 +133,18 @@ async def trim_logs(tree: Tree[Edit], followers: Sequence[Positions]) -> None:
     """Trim the logs of file changes: delete superseded records, and old ones that all jobs have read."""
     current, superseded = await _read_saves(tree.row, KEPT_RECORDS, _CLEANED_PAGES)
     # `KEPT_RECORDS` have to stay: `changed_names` concludes from fewer that none is missing.
-    for some in chunks(superseded[max(KEPT_RECORDS - len(current), 0) :], KEPT_RECORDS):
-        await tree.writable_row().mutate([each.delete() for each in some])
-    await _trim(tree.writable_row(), RECENT, [each.uploads for each in followers])
-    await _trim(tree.writable_row(), CHANGES, [each.changes for each in followers])
+    row, missing = tree.writable_row(), max(KEPT_RECORDS - len(current), 0)
+    for some in chunks(superseded[missing:], KEPT_RECORDS):
+        await row.mutate([each.delete() for each in some])
+    uploads = [each.key for each in (*current[:KEPT_RECORDS], *superseded[:missing])]
+    await _trim(row, RECENT, uploads, [each.uploads for each in followers])
+    changes = await row.page(CHANGES, KEPT_RECORDS, reverse=True, max_value=0)
+    await _trim(row, CHANGES, changes.keys(), [each.changes for each in followers])
 
 
-async def _trim(row: Row, log: Columns[int, Any], positions: Sequence[int]) -> None:
-    latest = await row.page(log, KEPT_RECORDS, reverse=True, max_value=0)
-    if latest.more and (oldest := min([latest[-1].key, *positions])):
+async def _trim(
+    row: Row, log: Columns[int, Any], latest: Sequence[int], positions: Sequence[int]
+) -> None:
+    """Delete the records before all `positions`, and before the `latest` records if those are enough."""
+    if len(latest) == KEPT_RECORDS and (oldest := min([*latest, *positions])):
         await row.delete_all(log.before(oldest))
