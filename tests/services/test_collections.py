@@ -124,6 +124,23 @@ class CollectionTests(SynchronousTestCase):
         self.do(self.store.invalidate_tokens("ann"))
         self.assertRaises(UnknownToken, self.since, token)
 
+    def test_cleanup_reads_the_log_once_and_still_forgets_later_deletions(self):
+        def cells_of_second_cleanup(names):
+            self.change(*(Put(f"{each}", f"{each}", b"x") for each in names))
+            self.do(self.store.clean_up("ann"))
+            self.world.table.cost.clear()
+            self.do(self.store.clean_up("ann"))
+            return self.world.table.cost["cells"]
+
+        self.assertEqual(cells_of_second_cleanup(range(3)), cells_of_second_cleanup(range(3, 30)))
+        token = self.get().token
+        self.change(Delete("1"))
+        self.change(Put("a", "a", b"x"))
+        self.assertIsNotNone(self.do(self.store.clean_up("ann")))
+        self.world.clock.advance(TOMBSTONE_DAYS * 24 * 3600 + 1)
+        self.assertIsNone(self.do(self.store.clean_up("ann")))
+        self.assertRaises(UnknownToken, self.since, token)
+
     def test_a_new_collection_has_nothing_of_a_deleted_one_with_its_name(self):
         self.do(self.store.create("ann", "work", title="Work"))
         for batch in batches(Put(f"{x}", f"{x}", b"x", {"k": b""}) for x in range(200)):

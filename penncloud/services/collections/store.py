@@ -16,11 +16,12 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
-from typing import Any
+from typing import Any, Final
 
-from attrs import frozen
+from attrs import field, frozen
 from msgspec.structs import replace
 
+from penncloud.platform.cache import Cache
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import tr, trc
 from penncloud.platform.stored import keep_unknown
@@ -89,6 +90,9 @@ class _LostObject:
         return self.header, bytes(self.size)
 
 
+_POSITIONS_BYTES: Final = 1024 * 1024
+
+
 async def _unchanged(contents: Contents, _name: str) -> Collection:
     return contents.collection
 
@@ -110,6 +114,10 @@ class Collections:
     cleanup: JobKind
     default_title: str
     _uncount: Callable[[Contents, str], Awaitable[Collection]] = _unchanged
+    # By owner, id and epoch: a log position before which there is no tombstone. New ones are appended.
+    _without_tombstones: Cache[tuple[str, str, str], int] = field(
+        factory=lambda: Cache("logs_without_tombstones", _POSITIONS_BYTES), eq=False
+    )
 
     def contents(self, collection: Collection) -> Contents:
         return Contents(self._row(collection.owner), collection)
@@ -420,7 +428,9 @@ class Collections:
         """Remove expired tombstones from a collection's log. Return when the next one expires."""
         kept_s, due = TOMBSTONE_DAYS * 24 * 3600, None
         expired: list[Record[int, Entry]] = []
-        log = LOG.under(collection.id).since(collection.floor)
+        key = collection.owner, collection.id, collection.epoch
+        checked = max(collection.floor, self._without_tombstones.get(key) or 0)
+        log = LOG.under(collection.id).since(checked)
         async for record in self._row(collection.owner).scan(log):
             if not (entry := record.value).etag:
                 if (
@@ -430,6 +440,9 @@ class Collections:
                     due = entry.modified + kept_s
                     break
                 expired.append(record)
+            elif not expired:
+                checked = record.key
+        self._without_tombstones.put(key, checked)
         if expired:
             with suppress(NoSuchCollection):
                 present = replace(await self.refreshed(collection), floor=expired[-1].key)
