@@ -68,6 +68,9 @@ FEATURE: Final = "calendars"
 CLEANUP: Final = JobKind(
     "calendars-cleanup", "Removes deleted calendars, and forgets old deletions.", is_per_owner=True
 )
+# No key of a shared calendar is one of these, because it begins with the name of an owner.
+_OWN: Final = "/own"
+_SHARED: Final = "/shared"
 ROOMS: Final = "_rooms"  # owns the calendars of rooms, which every user can read
 SHOWN_ROOMS: Final = "rooms"  # a property of a user's default calendar: names, with spaces
 # Keys of a calendar's `Label.notes`.
@@ -123,26 +126,43 @@ class Calendars:
             cleanup=CLEANUP,
             default_title="Calendar",
         )
-        # By the user, and by the key of one shared calendar or "" for all calendars.
+        # By the user, and by the key of one shared calendar, `_OWN` or `_SHARED`.
         self._seen: RowCache[tuple[str, str], Sequence[CalendarView[BusyTimes]]] = RowCache(
             "visible_calendars", common.table, _KEPT_BYTES, common.environment.now, _size_of
         )
 
     async def of(self, user: str) -> list[CalendarView[BusyTimes]]:
         """Return all calendars that a user sees: the default one, the user's others, then shared ones."""
-        views = await self._seen.get((user, ""), partial(self._read_all, user))
+        # Cached apart, so that a change of an own event does not check the calendars of all groups again.
+        own_and_rooms, shared = await self._seen.get_many(
+            {
+                (user, _OWN): partial(self._read_own_and_rooms, user),
+                (user, _SHARED): partial(self._shared_with, user),
+            }
+        )
+        own = [each for each in own_and_rooms if each.owner == user]
+        views = [*own, *shared, *own_and_rooms[len(own) :]]
         if not self._common.parts.is_on("contacts"):
             views = [each for each in views if not each.has_birthdays]
         # Copies, because a view follows its own writes.
         return [evolve(each) for each in views]
 
-    async def _read_all(self, user: str) -> list[CalendarView[BusyTimes]]:
+    async def of_owner(self, user: str, owner: str) -> list[CalendarView[BusyTimes]]:
+        """Return the calendars of one user or group that a user sees."""
+        if owner == user and not is_guest(user):
+            return [*await self.owned_by(user)]
+        if not is_valid_name(owner):
+            return []
+        (shared,) = await self._common.reads.map(self._shared_by, [(owner, None)], user)
+        return await self._with_personal(user, shared)
+
+    async def _read_own_and_rooms(self, user: str) -> list[CalendarView[BusyTimes]]:
         if is_guest(user):
-            return await self._shared_with(user)
-        own, shared = await both(self.owned_by(user), self._shared_with(user))
+            return []
+        own = await self.owned_by(user)
         shown = own[0].collection.properties.get(SHOWN_ROOMS, "").split()
         rooms = [x for x in await self.collections.all(ROOMS) if x.name in shown] if shown else []
-        return [*own, *shared, *await gather(self._room(user, each) for each in rooms)]
+        return [*own, *await gather(self._room(user, each) for each in rooms)]
 
     async def reminder_zone(self, user: str) -> tzinfo:
         """Return the zone in which a user's alarms for dates and floating times are due."""
@@ -298,8 +318,8 @@ class Calendars:
         return Label("VCALENDAR", calendar.title or calendar.name, notes)
 
     async def grants_of(self, calendar: Collection) -> list[Grant]:
-        given = await self._common.grants.given(FEATURE, calendar.owner)
-        return [each for each in given if each.item in (calendar.id, busy_item(calendar))]
+        items = calendar.id, busy_item(calendar)
+        return await self._common.grants.given_for(FEATURE, calendar.owner, items)
 
     async def unlist_link(self, calendar: Collection) -> None:
         """Remove a calendar's link from the list for administrators."""

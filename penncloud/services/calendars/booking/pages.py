@@ -81,19 +81,23 @@ class BookingPages:
         """Return the pages of a user or group. The caller checks the right."""
         return await self._row(owner).get(PAGES, []) if is_valid_name(owner) else []
 
-    async def calendars_of(self, user: str) -> list[CalendarView[BusyTimes]]:
-        """Return the calendars for which a user can make pages."""
-        return [each for each in await self._calendars.of(user) if _takes_bookings(each)]
+    async def calendars_of(self, user: str, owner: str = "") -> list[CalendarView[BusyTimes]]:
+        """Return the calendars for which a user can make pages, optionally only those of one owner."""
+        calendars = self._calendars
+        views = await calendars.of_owner(user, owner) if owner else await calendars.of(user)
+        return list(filter(_takes_bookings, views))
 
     async def of(self, user: str) -> list[BookingPage]:
         """Return the pages that a user manages."""
-        return [page for owner in await self._owners(user) for page in await self.owned_by(owner)]
+        owners = dict.fromkeys(each.owner for each in await self.calendars_of(user))
+        of_owners = await self._common.reads.map(self.owned_by, owners)
+        return [page for pages in of_owners for page in pages]
 
     async def get(self, user: str, key: str) -> BookingPage:
         """Return a page that a user manages. Raises NoSuchBookingPage."""
         name, _, page_id = key.partition(SEPARATOR)
         owner = self._common.renamed.key(name)
-        if owner in await self._owners(user):
+        if owner and await self.calendars_of(user, owner):
             for page in await self.owned_by(owner):
                 if page.id == page_id:
                     return page
@@ -313,9 +317,6 @@ class BookingPages:
         if not await self.as_host(host, page.owner, page.calendar):
             raise BadBookingPage(tr("choose another calendar in the settings of the booking page"))
         await self._check_room(page.settings.room)
-
-    async def _owners(self, user: str) -> list[str]:
-        return list(dict.fromkeys(each.owner for each in await self.calendars_of(user)))
 
     async def _chosen(self, user: str, calendar: str) -> CalendarView[Manage]:
         view = (await self._calendars.open(user, calendar)).require(Manage)

@@ -7,7 +7,6 @@ without a host. Nothing here is stored, so every answer follows changes of the p
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 from typing import Literal
 
 from attrs import frozen
@@ -24,7 +23,7 @@ from penncloud.services.calendars.scheduling.participants import is_resource
 from penncloud.services.calendars.scheduling.rooms import Room, Rooms
 from penncloud.services.calendars.scheduling.versions import organizer_of
 from penncloud.services.calendars.view import ORGANIZER, BusyTimes, CalendarView, Item
-from penncloud.services.collections.collections import Collection, NoSuchCollection
+from penncloud.services.collections.collections import Collection
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import find_identity
 from penncloud.services.identity.groups import find_group
@@ -90,11 +89,8 @@ class Subjects(RoomBookings):
             x for x in owned if x.collection.id == page.calendar or transparency_of(x) == OPAQUE
         ]
         if subject.kind == "person":
-            for view in await opaque_calendars(self._calendars, page.owner):
-                if not view.is_own:
-                    with suppress(NoSuchCollection):
-                        await view.refresh()
-                        views.append(view)
+            opaque = await opaque_calendars(self._calendars, page.owner)
+            views += [each for each in opaque if not each.is_own]
         return views
 
     async def pages_of(self, owner: str) -> KnownPages:

@@ -78,14 +78,14 @@ async def list_booking_pages(call: Call, paging: Paging) -> Page[BookingPageInfo
 async def create_booking_page(call: Call, body: BookingPageFields) -> BookingPageInfo:
     """Create a booking page with a public link."""
     page = await _pages(call).create(call.user, body.calendar, BOOKING_FIELDS.read(body))
-    return await _info(call, page, await _calendar_keys(call))
+    return await _info(call, page, await _calendar_keys(call, page.owner))
 
 
 @api.route("PUT", "/booking-pages/{key}", _MISSING, *_REFUSALS)
 async def replace_booking_page(call: Call, key: Name, body: BookingPageFields) -> BookingPageInfo:
     """Replace the settings of a booking page. Its link and its bookings stay."""
     page = await _pages(call).edit(call.user, key, body.calendar, BOOKING_FIELDS.read(body))
-    return await _info(call, page, await _calendar_keys(call))
+    return await _info(call, page, await _calendar_keys(call, page.owner))
 
 
 @api.route("DELETE", "/booking-pages/{key}", _MISSING)
@@ -98,14 +98,14 @@ async def delete_booking_page(call: Call, key: Name) -> None:
 async def start_booking_link(call: Call, key: Name) -> BookingPageInfo:
     """Give a booking page a new link, unless its link is active."""
     page = await _pages(call).start_link(call.user, key)
-    return await _info(call, page, await _calendar_keys(call))
+    return await _info(call, page, await _calendar_keys(call, page.owner))
 
 
 @api.route("PATCH", "/booking-pages/{key}/link", _MISSING, _INVALID)
 async def change_booking_link(call: Call, key: Name, body: LinkLimits) -> BookingPageInfo:
     """Change the password or expiry of a booking page's link, and take it over if its maker has left."""
     page = await _pages(call).change_link(call.user, key, body.limits)
-    return await _info(call, page, await _calendar_keys(call))
+    return await _info(call, page, await _calendar_keys(call, page.owner))
 
 
 @api.route("DELETE", "/booking-pages/{key}/link", _MISSING)
@@ -137,8 +137,9 @@ def _pages(call: Call) -> BookingPages:
     return call.cloud.feature(BookingFeature).pages
 
 
-async def _calendar_keys(call: Call) -> dict[tuple[str, str], str]:
-    return {(x.owner, x.collection.id): x.key for x in await _pages(call).calendars_of(call.user)}
+async def _calendar_keys(call: Call, owner: str = "") -> dict[tuple[str, str], str]:
+    calendars = await _pages(call).calendars_of(call.user, owner)
+    return {(x.owner, x.collection.id): x.key for x in calendars}
 
 
 async def _info(

@@ -141,10 +141,9 @@ class OwnerPages:
     ) -> bytes:
         settings = page.settings if page else await self._suggested(request)
         inputs = Inputs.of(BOOKING_FIELDS, settings, sent)
-        calendars = await self._pages.calendars_of(request.login.name)
+        calendars = await self._pages.calendars_of(request.login.name, page.owner if page else "")
         calendar, base = DEFAULT, inputs.base
         if page:
-            calendars = [each for each in calendars if each.owner == page.owner]
             calendar = next((x.key for x in calendars if x.collection.id == page.calendar), DEFAULT)
             base = base.with_defaults({"calendar": page.calendar})
         rooms = await self._context.cloud.scheduling.rooms.all()
