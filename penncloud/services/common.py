@@ -94,6 +94,7 @@ class Common(IdentityServices):
         delay_s = self.cluster.purge_share_s / 2
         owners = partial(next_owners, self.table)
         return Purging(
+            environment=self.environment,
             jobs=self.jobs,
             notifications=self.notifications,
             features=self.features,

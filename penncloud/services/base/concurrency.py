@@ -16,6 +16,7 @@ from twisted.internet.task import deferLater
 from twisted.python.failure import Failure
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.scheduling.long_work import Pace
 from penncloud.store.table import Conflict, Unavailable
 
 # Each conflict means that another change has succeeded. Of two processes that keep changing the same cell,
@@ -25,6 +26,8 @@ MAX_LOCK_WAIT_S: Final = 30.0
 MAX_LOCK_QUEUE: Final = 1000
 MAX_WORKER_WAIT_S: Final = 3.0
 _LOCK_POLL_S: Final = 0.01
+# So many reads take about one time slice.
+_READS_AT_ONCE: Final = 32
 
 
 def retry_on_conflict[**P, T](
@@ -92,6 +95,21 @@ async def gather_limited[T](limit: int, coroutines: Iterable[Coroutine[Any, Any,
     while group := list(islice(waiting, limit)):
         results += await gather(group)
     return results
+
+
+async def gather_paced[T](
+    environment: Environment, coroutines: Iterable[Coroutine[Any, Any, T]]
+) -> AsyncIterator[T]:
+    """Run many short reads like `gather_limited`, and yield their results. Other requests run in between.
+
+    Reads from a replica in this process do not wait, so a plain loop over all accounts stalls the server.
+    """
+    pace, waiting = Pace(environment), iter(coroutines)
+    while batch := list(islice(waiting, _READS_AT_ONCE)):
+        for result in await gather(batch):
+            yield result
+        if len(batch) == _READS_AT_ONCE:
+            await pace.step()
 
 
 async def both[T, U](first: Coroutine[Any, Any, T], second: Coroutine[Any, Any, U]) -> tuple[T, U]:

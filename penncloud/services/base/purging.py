@@ -12,7 +12,9 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.jobs.migrator import NextOwners, all_owners
 from penncloud.services.base.jobs.queue import JobKind, Jobs
@@ -36,6 +38,7 @@ class Purging:
     `delay_s` is the longest time from a request to its run. The methods raise Unavailable.
     """
 
+    _environment: Environment
     _jobs: Jobs
     _notifications: Notifications
     _features: Sequence[Feature]
@@ -103,8 +106,10 @@ class Purging:
         If that fails for some, continue with the others and then raise the first error.
         """
         first: PennCloudError | None = None
+        pace = Pace(self._environment)
         for names in (all_owners(self._next_owners), self._guests()):
             async for name in names:
+                await pace.step()
                 try:
                     await self._notifications.purge(name)
                 except PennCloudError as error:

@@ -170,7 +170,7 @@ async def check_provider(common: Common, http: Http) -> list[Finding]:
             name=account_name(foreign[0]),
         )
         problems.append((text, tr("link them again with `penncloud oidc link`"), "issuer"))
-    if not any(each.has_password for each in await common.accounts.administrators()):
+    if not await common.accounts.has_administrator(lambda each: each.has_password):
         text = tr("no administrator can log in while the provider is down")
         problems.append(
             (text, tr("give one a password with `penncloud user passwd NAME`"), "password")

@@ -12,7 +12,7 @@ from __future__ import annotations
 import hashlib
 import hmac
 import re
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
@@ -24,7 +24,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import account_name, tr
 from penncloud.platform.stored import Stored, keep_unknown
-from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.concurrency import gather_paced, retry_on_conflict
 from penncloud.services.base.consequences import MailChoice
 from penncloud.services.base.edits import NO_BASE, Base, values_of
 from penncloud.services.base.records import (
@@ -214,6 +214,10 @@ class Account(Stored, frozen=True, omit_defaults=True):
     @property
     def is_admin(self) -> bool:
         return self.administrator or self.name == ADMIN
+
+    @property
+    def is_enabled_admin(self) -> bool:
+        return self.is_admin and not self.disabled
 
     @property
     def has_password(self) -> bool:
@@ -429,6 +433,9 @@ class Accounts:
         self.before_enabling: list[Callable[[str], Awaitable[object]]] = []
         self._administrators: list[Account] = []
         self._administrators_expire_s = 0.0
+        self._administrator_changes = 0
+        # Only hints for `has_administrator`: they may have lost the role.
+        self._seen_administrators = {ADMIN}
 
     async def create(
         self,
@@ -674,9 +681,12 @@ class Accounts:
     async def links_made_by(self, creator: str) -> AsyncIterator[tuple[Account, ResetLink]]:
         """Yield the reset links of a present or former administrator that are neither expired nor revoked."""
         revoked = (await revocation_id(self._table, creator)).hex()
-        async for name in self.names():
+
+        async def read(name: str) -> tuple[Account | None, ResetLink | None]:
             stored, slot = await self._row(name).read_many((ACCOUNT, RESET_LINK))
-            account, link = account_in(name, stored), slot.value
+            return account_in(name, stored), slot.value
+
+        async for account, link in self.read_each(read):
             if account is None or link is None or link.creator != creator:
                 continue
             is_revoked = not (link.authority or "").endswith(f" {revoked}")
@@ -905,10 +915,30 @@ class Accounts:
 
     async def all(self) -> AsyncIterator[Account]:
         """Yield all accounts in the order of their names."""
-        async for name in self.names():
-            account = await self.get(name)
+        async for account in self.read_each(self.get):
             if account is not None:
                 yield account
+
+    async def read_each[T](self, read: Callable[[str], Coroutine[Any, Any, T]]) -> AsyncIterator[T]:
+        """Yield the result of a short read for each of `names`. Several run at once, see `gather_paced`."""
+        async for page in self._index.pages(USER_NAMES):
+            async for result in gather_paced(self._environment, map(read, page.keys())):
+                yield result
+
+    async def has_administrator(self, is_wanted: Callable[[Account], bool]) -> bool:
+        """Return whether an enabled administrator passes a test. Mostly, only that account is read."""
+
+        def is_match(account: Account | None) -> bool:
+            return account is not None and account.is_enabled_admin and is_wanted(account)
+
+        for name in sorted(self._seen_administrators):
+            if is_match(await self.get(name)):
+                return True
+        async for account in self.all():
+            if is_match(account):
+                self._seen_administrators.add(account.name)
+                return True
+        return False
 
     async def needs_first_administrator(self, name: str) -> bool:
         """Return whether the initial administrator account `name` must be created.
@@ -940,12 +970,14 @@ class Accounts:
         # This reads all accounts, and other mail servers can cause it by mail to `postmaster`.
         valid_until(0)
         now_s = self._environment.reactor.seconds()
-        if now_s >= self._administrators_expire_s:
-            self._administrators = [
-                each async for each in self.all() if each.is_admin and not each.disabled
-            ]
+        if now_s < self._administrators_expire_s:
+            return self._administrators
+        changes = self._administrator_changes
+        found = [each async for each in self.all() if each.is_enabled_admin]
+        if changes == self._administrator_changes:
+            self._administrators = found
             self._administrators_expire_s = now_s + _ADMINISTRATORS_KEPT_S
-        return self._administrators
+        return found
 
     @retry_on_conflict
     async def _change(
@@ -990,6 +1022,7 @@ class Accounts:
         result = await self._row(name).mutate(operations)
         if account.is_admin or changed.is_admin:
             self._administrators_expire_s = 0.0
+            self._administrator_changes += 1
         if end_sessions and not revocation:
             await self._announce_logout(name)
         return msgspec.structs.replace(changed, version=result.version)

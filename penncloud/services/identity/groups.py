@@ -374,7 +374,9 @@ class Groups:
 
     async def follow(self, name: str) -> None:
         """Notify the features that a group changed and who joined or left, and update the index."""
-        indexed = {each.key: each.value async for each in self._index.scan(_MEMBERS.under(name))}
+        indexed: dict[str, str] = {}
+        async for page in self._index.pages(_MEMBERS.under(name)):
+            indexed.update(zip(page.keys(), page.values(), strict=True))
         slot = await read_group(self._table, name)
         members = set(slot.value.members if slot.value else ())
         await self._follow_members(name, indexed, members)

@@ -94,7 +94,7 @@ class LdapSync:
         if self._now() - status.read_at > _LATE_S and all(x.key != "unavailable" for x in found):
             text = tr("has not been read for over half an hour")
             found.append(_finding("warn", "late", text, tr("run `penncloud ldap sync`")))
-        if not any(x.has_local_password for x in await self._common.accounts.administrators()):
+        if not await self._common.accounts.has_administrator(lambda each: each.has_local_password):
             text = tr("no administrator can log in while the directory is down")
             found.append(
                 _finding("warn", "administrator", text, tr("make a local user an administrator"))

@@ -6,13 +6,13 @@ from collections import Counter
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from attrs import evolve, frozen
 
 from penncloud.platform.i18n import account_name, message_of, tr
-from penncloud.platform.scheduling.long_work import chunks, paced
-from penncloud.services.base.concurrency import gather
+from penncloud.platform.scheduling.long_work import paced
+from penncloud.services.base.concurrency import gather_paced
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import ADMIN, Account, BadName, NameTaken, is_valid_name
 from penncloud.services.identity.profiles import BadProfile, check_full_name
@@ -43,8 +43,6 @@ from penncloud.services.mail.addresses.aliases import Aliases
 
 if TYPE_CHECKING:
     from penncloud.services.ldap.reading import Reader
-
-_READS_AT_ONCE: Final = 32
 
 
 @frozen
@@ -139,13 +137,15 @@ async def _read_cloud(common: Common) -> _Cloud:
     await common.settings.read_renamed()
     row = LDAP_ROW.open(common.table)
     accounts, people = {}, {}
-    for some in chunks([each async for each in row.scan(PEOPLE)], _READS_AT_ONCE):
-        found = await gather(common.accounts.get(each.value.name) for each in some)
-        for link, account in zip(some, found, strict=True):
-            if account is not None and account.ldap_id == link.key:
-                accounts[link.key] = account
+    async for page in row.pages(PEOPLE):
+        links = page.values()
+        reads = (common.accounts.get(each.name) for each in links)
+        found = [each async for each in gather_paced(common.environment, reads)]
+        for ldap_id, link, account in zip(page.keys(), links, found, strict=True):
+            if account is not None and account.ldap_id == ldap_id:
+                accounts[ldap_id] = account
                 if not account.is_leaving:
-                    people[link.key] = link.value
+                    people[ldap_id] = link
     groups = {each.name: each for each in await common.groups.all()}
     group_links = {
         each.key: each.value

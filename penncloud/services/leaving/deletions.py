@@ -483,9 +483,8 @@ class Deletions:
         return account
 
     async def _check_other_administrator(self, leaving: Collection[str]) -> None:
-        async for account in self._accounts.all():
-            if account.is_admin and not account.disabled and account.name not in leaving:
-                return
+        if await self._accounts.has_administrator(lambda each: each.name not in leaving):
+            return
         raise DeletionRefused(
             tr(
                 "The last administrator cannot be deleted. Make another user an administrator first."

@@ -10,13 +10,10 @@ import hashlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Final
 
 from attrs import frozen
 
 from penncloud.platform.i18n import account_name, tr
-from penncloud.platform.scheduling.long_work import chunks
-from penncloud.services.base.concurrency import gather
 from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.base.mail_causes import undelivered
 from penncloud.services.common import Common
@@ -31,8 +28,6 @@ from penncloud.services.mail.mailbox.mailbox import OpenMailbox
 from penncloud.services.mail.settings.ended_forwards import WHY_ENDED, end_forwards, stopped_title
 from penncloud.services.mail.settings.mail_settings import read_settings
 from penncloud.store.table import StorageFailed
-
-_USERS_AT_ONCE: Final = 32
 
 
 @frozen
@@ -99,11 +94,9 @@ class Dependents:
     async def _all(self) -> AsyncIterator[Dependent]:
         for each in await self.of_cloud():
             yield each
-        users = [each async for each in self._common.accounts.names()]
-        for some in chunks(users, _USERS_AT_ONCE):
-            for found in await gather(map(self.of_user, some)):
-                for each in found:
-                    yield each
+        async for found in self._common.accounts.read_each(self.of_user):
+            for each in found:
+                yield each
 
     async def of_user(self, user: str) -> list[Dependent]:
         """Return a user's forwards, scheduled messages and recovery address, as far as they are local."""

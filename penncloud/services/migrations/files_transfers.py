@@ -57,9 +57,10 @@ async def pass_on_abandoned_folders(trees: Trees, _key: str) -> None:
 
 
 async def end_exposing_links(trees: Trees, _key: str) -> None:
-    for group in await read_all_groups(trees.table):
+    async for group in paced(trees.environment, await read_all_groups(trees.table)):
         await _check_owner(trees, group.name, group.managers or group.members)
-    async for user in trees.storage.common.accounts.names():
+    users = [each async for each in trees.storage.common.accounts.names()]
+    async for user in paced(trees.environment, users):
         await _check_owner(trees, user, [user])
 
 

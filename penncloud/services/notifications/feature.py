@@ -7,7 +7,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from penncloud.services.base.concurrency import gather_limited
+from penncloud.platform.scheduling.long_work import chunks, paced
+from penncloud.services.base.concurrency import gather
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, json_file
 from penncloud.services.base.jobs.queue import Handler, JobKind
 from penncloud.services.base.mail_causes import UndeliveredMail
@@ -64,7 +65,8 @@ class NotificationsFeature(Feature):
         readers = [each async for each in self._common.accounts.names()]
         readers += [each async for each in guest_names(self._table)]
         rename = self._common.notifications.rename_actor
-        await gather_limited(_AT_ONCE, (rename(each, old, new) for each in readers))
+        async for some in paced(self._common.environment, chunks(readers, _AT_ONCE)):
+            await gather(rename(each, old, new) for each in some)
 
     def inheritance(self) -> Inheritance:
         return Inheritance()
