@@ -26,7 +26,7 @@ from penncloud.services.identity.guests.recipients import recipient_names
 from penncloud.services.identity.rows import Group
 
 
-@frozen
+@frozen(eq=False)
 class GivenCalendars(GivenSource):
     """The `GivenSource` of calendars. Those in the trash give no access, and are left out."""
 

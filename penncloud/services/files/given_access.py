@@ -25,7 +25,7 @@ from penncloud.services.identity.grants import Grant
 from penncloud.services.identity.guests.recipients import recipient_names
 
 
-@frozen
+@frozen(eq=False)
 class GivenFiles(GivenSource):
     """The `GivenSource` of files and folders. Resuming raises CannotShare while edits have to wait."""
 

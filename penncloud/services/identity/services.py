@@ -176,7 +176,15 @@ class IdentityServices:
     @cached_property
     def given_access(self) -> GivenAccess:
         sources = list(self.all_offered(GivenSource))
-        return GivenAccess(self.table, self.groups, self.jobs, self.parts, sources)
+        return GivenAccess(
+            table=self.table,
+            environment=self.environment,
+            reads=self.reads,
+            groups=self.groups,
+            jobs=self.jobs,
+            parts=self.parts,
+            sources=sources,
+        )
 
     @cached_property
     def revocations(self) -> Revocations:

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from types import SimpleNamespace
 
+from attrs import evolve
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import translate
+from penncloud.services.base.records import valid_until
 from penncloud.services.base.rights import SYSTEM
 from penncloud.services.identity.accounts import NoSuchAccount, ProviderLink, Revocation
 from penncloud.services.identity.given_access import (
     RECENT_S,
     Given,
-    GivenAccess,
     GivenSource,
     given_id,
     share_label,
@@ -35,6 +36,7 @@ class Shares(GivenSource):
         self.shares, self.paused = shares, set()
 
     async def given(self, owner):
+        valid_until(0)  # They are not in the table.
         return [self._given(id_) for id_, share in self.shares.items() if share[0] == owner]
 
     def _given(self, id_):
@@ -68,7 +70,7 @@ class PauseTests(IdentityCase):
             }
         )
         parts = SimpleNamespace(is_on=lambda: self.is_on)
-        self.access = GivenAccess(self.table, groups, self.cloud.jobs, parts, [self.source])
+        self.access = evolve(self.cloud.given_access, parts=parts, sources=[self.source])
 
     def test_recent_shares_of_the_user_are_paused_once(self):
         self.assertEqual([self.do(self.access.pause("bob", ())) for _ in range(2)], [4, 0])

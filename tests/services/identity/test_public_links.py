@@ -140,6 +140,26 @@ class Scenarios:
         self.leave("bob")
         self.assert_state("suspended")
 
+    def test_a_revocation_finds_it_after_earlier_ones_have_found_nothing(self):
+        def pause():
+            return self.wait(self.cloud.given_access.pause("cy", ()))
+
+        self.wait(self.revoke("ada"))
+        self.assertEqual([pause() for _ in range(3)], [0, 0, 0])
+        self.wait(self.create("cy"))
+        self.leave("cy")
+        self.assertEqual(pause(), 1)
+
+    def test_a_revocation_notices_a_new_maker(self):
+        def pause():
+            return self.wait(self.cloud.given_access.pause("cy", ()))
+
+        self.wait(self.save("ada", last_day=self.day(1)))
+        self.assertEqual([pause() for _ in range(3)], [0, 0, 0])
+        self.wait(self.save("cy", last_day=None))
+        self.leave("cy")
+        self.assertEqual(pause(), 1)
+
     def test_a_restore_keeps_it_revoked_unless_it_is_reopened(self):
         self.back_up()
         self.wait(self.revoke("ada"))
