@@ -124,9 +124,9 @@ async def _titles(calendars: Calendars, owner: str, items: Collection[str]) -> d
     }
 
 
-async def _including_items(_owner: str, item: str) -> list[str]:
-    """Return the items whose shares include an item. A share of the events also shows the busy times."""
-    return sorted({item, item.partition(":")[0]})
+async def _including_items(_owner: str, items: Collection[str]) -> dict[str, list[str]]:
+    """Return the items whose shares include each item. A share of the events also shows the busy times."""
+    return {item: sorted({item, item.partition(":")[0]}) for item in items}
 
 
 async def _transferred_items(common: Common, calendars: Calendars, action: Action) -> set[str]:

@@ -31,6 +31,6 @@ async def _names(trees: Trees, owner: str, ids: Collection[str]) -> dict[str, st
     return {entry.id: entry.name for _, entry in entries}
 
 
-async def _enclosing(trees: Trees, owner: str, entry_id: str) -> list[str]:
-    folders = [folder for folder, _ in await Locator(trees.tree(owner)).entries({entry_id})]
-    return [*(each for folder in folders for each in folder.ids), entry_id]
+async def _enclosing(trees: Trees, owner: str, ids: Collection[str]) -> dict[str, list[str]]:
+    entries = await Locator(trees.tree(owner)).entries(set(ids))
+    return {entry.id: [*folder.ids, entry.id] for folder, entry in entries}

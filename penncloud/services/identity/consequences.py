@@ -16,10 +16,11 @@ from typing import Any
 from attrs import frozen
 
 from penncloud.platform.i18n import account_name, tr
+from penncloud.services.base.concurrency import gather_paced
 from penncloud.services.base.consequences import Action, Consequence, Effect
 from penncloud.services.base.records import name_of
 from penncloud.services.identity.accounts import find_account
-from penncloud.services.identity.grants import Grant
+from penncloud.services.identity.grants import Access, Grant
 from penncloud.services.identity.links.sources import LinkInfo, PublicLinks
 from penncloud.services.identity.logins.api_tokens import ApiTokens
 from penncloud.services.identity.rows import Group, find_guest, guest_names
@@ -28,14 +29,15 @@ from penncloud.store.table import Table
 
 # Returns the titles of some items of an owner, without the items that no longer exist.
 Titles = Callable[[str, Collection[str]], Awaitable[Mapping[str, str]]]
-# Returns an owner's item and the items that contain it. A share of any of them gives access to the item.
-Enclosing = Callable[[str, str], Awaitable[Sequence[str]]]
+# Maps some items of an owner to themselves and the items that contain them, whose shares give access too.
+Enclosing = Callable[[str, Collection[str]], Awaitable[Mapping[str, Sequence[str]]]]
 
 
 async def affected_groups(services: IdentityServices, action: Action) -> list[Group]:
     """Return the group that an action is about, or the groups of the user whom it is about."""
-    names = [action.name] if action.is_group else await services.groups.of(action.name)
-    return await services.groups.find_all(names)
+    if action.is_group:
+        return await services.groups.find_all([action.name])
+    return await services.groups.joined(action.name)
 
 
 async def identity_consequences(
@@ -114,8 +116,9 @@ async def _of_account(
                 text = tr("The invitation “{note}” is revoked.", note=invitation.note)
                 yield Consequence("loss", "invitation", invitation.id, text)
     # Guests have no index by inviter.
-    async for guest_name in guest_names(services.table):
-        guest = await find_guest(services.table, guest_name)
+    names = [each async for each in guest_names(services.table)]
+    reads = (find_guest(services.table, each) for each in names)
+    async for guest in gather_paced(services.environment, reads):
         is_invited = guest is not None and guest.inviter == account.identity
         if guest and is_invited and not guest.has_ended(services.environment.now()):
             text = tr(
@@ -136,7 +139,7 @@ class ShareConsequences:
     _services: IdentityServices
     _feature: str
     _titles: Titles
-    _enclosing: Enclosing | None = None
+    _enclosing: Enclosing
 
     async def given(
         self, action: Action, is_transferred: Callable[[str], bool]
@@ -174,31 +177,34 @@ class ShareConsequences:
         for owner in sorted({each.owner for each in grants}):
             of_owner = [each for each in grants if each.owner == owner]
             titles = await self._titles(owner, {each.item for each in of_owner})
-            for grant in (each for each in of_owner if each.item in titles):
-                for who in await self._losers(grant, action):
-                    text = tr(
-                        "{who} loses the share of “{title}” from {owner}.",
-                        who=account_name(who),
-                        title=titles[grant.item],
-                        owner=account_name(owner),
-                    )
-                    yield Consequence("loss", "received_share", self._subject(grant, who), text)
+            existing = [each for each in of_owner if each.item in titles]
+            for grant, who in await self._losses(owner, existing, action):
+                text = tr(
+                    "{who} loses the share of “{title}” from {owner}.",
+                    who=account_name(who),
+                    title=titles[grant.item],
+                    owner=account_name(owner),
+                )
+                yield Consequence("loss", "received_share", self._subject(grant, who), text)
 
-    async def _losers(self, grant: Grant, action: Action) -> list[str]:
+    async def _losses(
+        self, owner: str, grants: Sequence[Grant], action: Action
+    ) -> list[tuple[Grant, str]]:
+        """Return each grant of an owner with each user or group that loses the access which it gives."""
         if action.verb == "delete":
-            return [action.name]
-        return [x for x in action.members if not await self._has_other_access(grant, x)]
+            return [(each, action.name) for each in grants]
+        enclosing = await self._enclosing(owner, {each.item for each in grants})
+        items = {owner: sorted({item for some in enclosing.values() for item in some})}
+        accesses = {
+            user: await self._services.grants.accesses(self._feature, items, user)
+            for user in action.members
+        }
 
-    async def _has_other_access(self, grant: Grant, user: str) -> bool:
-        """Return whether a user has the right of a grant to a group also without that group."""
-        owner = grant.owner
-        items = await self._enclosing(owner, grant.item) if self._enclosing else [grant.item]
-        accesses = await self._services.grants.accesses(self._feature, {owner: items}, user)
-        return any(
-            access.inherent >= grant.right
-            or any(x.right >= grant.right and x.grantee != grant.grantee for x in access.grants)
-            for access in accesses.values()
-        )
+        def keeps_access(grant: Grant, user: str) -> bool:
+            ways = (accesses[user][owner, item] for item in enclosing.get(grant.item, ()))
+            return any(_makes_up_for(each, grant) for each in ways)
+
+        return [(x, user) for x in grants for user in action.members if not keeps_access(x, user)]
 
     def _live(self, grants: Collection[Grant]) -> list[Grant]:
         now = self._services.environment.now()
@@ -212,6 +218,12 @@ class ShareConsequences:
             return grant.terms.label
         guest = await find_guest(self._services.table, grant.grantee)
         return guest.address if guest else account_name(grant.grantee)
+
+
+def _makes_up_for(access: Access, grant: Grant) -> bool:
+    """Return whether an access includes the right of a grant to a group also without that group."""
+    others = (each for each in access.grants if each.grantee != grant.grantee)
+    return access.inherent >= grant.right or any(each.right >= grant.right for each in others)
 
 
 async def link_consequences(
@@ -237,8 +249,8 @@ async def link_consequences(
     for group in await affected_groups(services, action):
         if not action.deletes(group.name):
             leavers = action.leavers_of(group.name, group.members)
-            async for link in source.every(group.name):
-                if link.state == "active" and set(leavers).intersection(await source.makers(link)):
+            for link in await source.made_by(group, leavers):
+                if link.state == "active":
                     yield _ended_link(link)
 
 

@@ -43,6 +43,9 @@ class LinkCase(IdentityCase):
         change = self.kind.change(self.services, user, old, link, takes_over=takes_over)
         return self.save(self.do(change)).link
 
+    def made_by(self, user):
+        return self.do(self.posters.made_by(self.do(self.groups.get("lab")), [user]))
+
     def info(self, item):
         return self.do(self.posters.find(self.kind.id_of(item)))
 
@@ -137,9 +140,7 @@ class MakerTests(LinkCase):
             self.assertEqual((link.widened, link.opened_by), (self.now, ()))
         self.change("carl", is_paused=True)
         self.assertEqual(self.change("carl", is_paused=False).opened_by, (("carl", self.now),))
-        self.assertEqual(
-            self.do(self.posters.makers(self.info(self.posters.items["a"]))), {"bob", "carl"}
-        )
+        self.assertEqual([len(self.made_by(each)) for each in ("bob", "carl", "ann")], [1, 1, 0])
         self.do(self.groups.remove("lab", "carl"))
         self.assertEqual(self.state(), "suspended")
 
@@ -236,9 +237,7 @@ class ListTests(LinkCase):
         for _ in range(2):
             self.do(self.posters.delete(info))
         self.assertEqual((self.posters.items, self.is_listed(item)), ({}, False))
-        self.assertEqual(
-            (self.do(self.posters.makers(info)), self.actions()), ((), ["create link"])
-        )
+        self.assertEqual((self.made_by("bob"), self.actions()), ([], ["create link"]))
 
     def test_link_in_a_trash_is_revoked_by_unlisting_it(self):
         item = self.trash(self.create())

@@ -170,10 +170,16 @@ class PublicLinks(GivenSource, Generic[AnyLink]):
                 await self.store(item, None)
             await self.kind.revoked(self._services, "", item)
 
-    async def makers(self, link: LinkInfo) -> Collection[str]:
-        """Return the members on whose rights a group's link depends."""
-        item, group = await self.locate(link.id), await find_group(self._table, link.owner)
-        return self.kind.makers(group, item.link) if item else ()
+    async def made_by(self, group: Group, users: Collection[str]) -> list[LinkInfo]:
+        """Return the links of a group that depend on the rights of any of some members."""
+        prefix = f"{group.name} "
+        positions = await self._index.keys(self.kind.entries.starting_with(prefix))
+        if not positions:
+            return []
+        items = await self.load(group.name, {each.removeprefix(prefix) for each in positions})
+        names = set(users)
+        made = [each for each in items if names.intersection(self.kind.makers(group, each.link))]
+        return sorted(await self._describe(group.name, made), key=lambda each: each.position)
 
     async def _describe(self, owner: str, items: Sequence[Linked[AnyLink]]) -> list[LinkInfo]:
         holder = await find_owner(self._table, owner)
