@@ -135,13 +135,16 @@ class CalendarBin(CollectionBin):
         by_place: dict[tuple[str, str], list[Trashed]] = {}
         for each in entries:
             by_place.setdefault((each.owner, each.place), []).append(each)
+        has_objects = any(place_id != HOME for _, place_id in by_place)
+        views = await self._calendars.of(user) if has_objects else []
         items = []
         for key, some in by_place.items():
             place = places[key]
             if place.id == HOME:
                 items += [await self._describe_calendar(place, each) for each in some]
             else:
-                items += await self._describe_objects(user, place, some)
+                readable = {x.collection.id for x in views if x.owner == place.owner and x.can_read}
+                items += await self._describe_objects(user, place, some, readable | {place.id})
         return sorted(items, key=lambda each: each.position, reverse=True)
 
     async def _describe_calendar(self, place: Place, trashed: Trashed) -> TrashItem:
@@ -152,16 +155,14 @@ class CalendarBin(CollectionBin):
         return item
 
     async def _describe_objects(
-        self, user: str, place: Place, entries: Sequence[Trashed]
+        self, user: str, place: Place, entries: Sequence[Trashed], readable: set[str]
     ) -> list[TrashItem]:
+        """`readable` has the ids of the owner's calendars that the user may read."""
         trash = self.collections.trash(place.owner)
         entries = [x for x in entries if not (place.deleted and _went_with(place.deleted, x))]
         # Nothing is hidden from the owner, who needs only the titles of series.
         copies = [each for each in entries if user != place.owner or keys_of(each)]
         originals = await self._originals(place, copies) if copies else {}
-        views = await self._calendars.of(user)
-        readable = {x.collection.id for x in views if x.owner == place.owner and x.can_read}
-        readable.add(place.id)
         items = []
         for each in entries:
             original = originals.get(each.key)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Collection, Sequence
 from contextlib import suppress
+from itertools import compress
 from typing import Final
 
 from attrs import evolve, frozen
@@ -15,7 +16,7 @@ from msgspec.structs import replace
 from penncloud.platform.i18n import tr
 from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
 from penncloud.services.base.jobs.queue import JobKind
-from penncloud.services.base.records import Row, Slot
+from penncloud.services.base.records import CachedReads, Row, Slot
 from penncloud.services.base.rights import Edit, Right
 from penncloud.services.base.trash import (
     KEPT_S,
@@ -29,7 +30,7 @@ from penncloud.services.base.trash import (
     TrashItem,
     returning,
 )
-from penncloud.services.base.trash_list import latest_entries
+from penncloud.services.base.trash_list import TRASH_LIST, latest_entries
 from penncloud.services.common import Common
 from penncloud.services.forms.answers import MAX_FORM_BYTES
 from penncloud.services.forms.forms import ADDRESS, Access, Forms
@@ -125,7 +126,8 @@ class FormTrash(TrashBin):
         groups = await self._common.groups.joined(user)
         owners = [user, *(x.name for x in groups if member_right(x, user) >= Right.EDIT)]
         purgeable = {user, *(each.name for each in groups if may_purge(each, user))}
-        found = await gather_limited(_OWNERS_AT_ONCE, map(latest_of, owners))
+        has_trash = await self._common.reads.map(_has_trash, owners, self._common.reads)
+        found = await gather_limited(_OWNERS_AT_ONCE, map(latest_of, compress(owners, has_trash)))
         merged = [item for items in found for item in items]
         return sorted(merged, key=lambda each: each.position, reverse=True)[:limit]
 
@@ -255,6 +257,10 @@ class FormTrash(TrashBin):
 
     def _list(self, owner: str) -> Row:
         return OWNER_ROWS.open(self._common.table, owner)
+
+
+async def _has_trash(reads: CachedReads, owner: str) -> bool:
+    return await OWNER_ROWS.open(reads.table, owner).has_any(TRASH_LIST)
 
 
 def _item(trashed: TrashedForm, user: str) -> TrashItem:
