@@ -79,6 +79,8 @@ class Environment:
     hash_in_thread: RunInThread = Factory(lambda self: self.run_in_thread, takes_self=True)
     # Lets other requests run first. Loops use it through `scheduling.long_work`.
     give_way: Callable[[], Awaitable[None]] = _continue
+    # Returns for how long the reactor has been busy in all. Work that has given way does not count.
+    busy_s: Callable[[], float] = float
     # The other servers of this process, if it has several.
     local_servers: LocalServers | None = None
     # In a worker: what it shares with the other workers of its frontend.

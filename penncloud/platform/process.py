@@ -65,6 +65,7 @@ def real_environment(reactor: Any, credentials: Credentials | None = None) -> En
     """
     keep_freed_memory()
     sys.setswitchinterval(SWITCH_INTERVAL_S)
+    idle_queue = IdleQueue(reactor)
     return Environment(
         reactor=reactor,
         now=time.time,
@@ -75,7 +76,8 @@ def real_environment(reactor: Any, credentials: Credentials | None = None) -> En
         max_clients=raise_descriptor_limit(),
         max_connections=connection_limit(usable_cores(), usable_memory_bytes()),
         credentials=credentials,
-        give_way=IdleQueue(reactor).wait,
+        give_way=idle_queue.wait,
+        busy_s=idle_queue.busy_s,
     )
 
 

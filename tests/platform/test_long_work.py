@@ -120,6 +120,14 @@ class IdleQueueTests(SynchronousTestCase):
             self.assertEqual(self.slices, list("ababa"[:turns]))
         self.assertFalse(self.reactor.turn())
 
+    def test_slices_on_an_idle_reactor_do_not_make_it_busy(self):
+        self._start("a", 3)
+        for _ in range(3):
+            self.reactor.turn()
+        self.reactor.turn(busy_s=5 * SLICE_S)
+        self.reactor.busy_s = self.reactor.now_s
+        self.assertAlmostEqual(self.queue.busy_s(), 5 * SLICE_S)
+
     def test_work_is_not_starved_on_a_reactor_that_is_never_idle(self):
         self._start("a")
         self.reactor.turn(busy_s=0.9 * MAX_WAIT_S)

@@ -157,6 +157,12 @@ class IdleQueue:
         self._waiting: deque[Deferred[None]] = deque()
         # Since when other work has had the reactor. None: no call of `_turn` is due.
         self._since_s: float | None = None
+        # The total time of the slices that ran because the reactor was idle.
+        self._spare_s = 0.0
+
+    def busy_s(self) -> float:
+        """Return for how long the reactor has been busy with other work in all, or 0 if it cannot tell."""
+        return max(0.0, getattr(self._reactor, "busy_s", 0.0) - self._spare_s)
 
     def wait(self) -> Deferred[None]:
         """Fire when the reactor is idle, or has been busy for MAX_WAIT_S."""
@@ -173,7 +179,8 @@ class IdleQueue:
     def _turn(self, since_s: float) -> None:
         seconds = self._reactor.seconds
         now_s = seconds()
-        if getattr(self._reactor, "is_idle", True):
+        is_idle = getattr(self._reactor, "is_idle", True)
+        if is_idle:
             end_s = now_s
         elif now_s - since_s >= MAX_WAIT_S:
             end_s = now_s + (now_s - since_s) * _BUSY_SHARE
@@ -184,6 +191,8 @@ class IdleQueue:
             self._waiting.popleft().callback(None)  # A cancelled Deferred ignores its result.
             if seconds() >= end_s:
                 break
+        if is_idle:
+            self._spare_s += seconds() - now_s
         self._since_s = None
         if self._waiting:
             self._schedule(seconds())

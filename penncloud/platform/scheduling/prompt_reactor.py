@@ -28,6 +28,7 @@ from __future__ import annotations
 
 import errno
 import sys
+import time
 from collections.abc import Callable
 from select import EPOLLIN, EPOLLOUT
 from typing import Any, Final
@@ -55,11 +56,19 @@ class PromptReactor(EPollState, PromptTimers, EPollReactor):
         self._writing: Any = None
         # The last poll found no event.
         self.is_idle = True
+        # The total time between polls.
+        self._worked_s = 0.0
+        self._polled_at_s = time.monotonic()
         self._before_poll: list[Callable[[], None]] = []
         self._is_polling = False
         # `wakeUp` was called since the last `runUntilCurrent` began.
         self._is_woken = False
         super().__init__()
+
+    @property
+    def busy_s(self) -> float:
+        """The total time in which the reactor has not been waiting for events."""
+        return self._worked_s + time.monotonic() - self._polled_at_s
 
     def call_before_poll(self, function: Callable[[], None]) -> None:
         """Call `function` when the output of this turn has been sent. It must not use the reactor."""
@@ -140,11 +149,13 @@ class PromptReactor(EPollState, PromptTimers, EPollReactor):
     def _poll(self, timeout: float) -> Any:
         while self._before_poll:
             self._before_poll.pop()()
+        self._worked_s += time.monotonic() - self._polled_at_s
         self._is_polling = True
         try:
             return self.poller.poll(0 if self._is_woken else timeout, len(self.selectables))
         finally:
             self._is_polling = False
+            self._polled_at_s = time.monotonic()
 
     def _handle_event(self, connection: Any, fd: int, event: int) -> None:
         try:

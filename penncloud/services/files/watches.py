@@ -26,14 +26,14 @@ from twisted.internet.task import deferLater
 from twisted.logger import Logger
 from twisted.python.failure import Failure
 
-from penncloud.platform.environment import Environment
-from penncloud.platform.scheduling.long_work import MAX_WAIT_S, Pace
+from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.concurrency import TaskPool, both
 from penncloud.services.base.follower import DueRead, Follower
 from penncloud.services.base.records import Record
 from penncloud.services.base.rights import Read
 from penncloud.services.files.home.places import Place, Places
 from penncloud.services.files.home.trees import Trees
+from penncloud.services.files.pacer import Pacer
 from penncloud.services.files.service import Files
 from penncloud.services.files.tree.cells import NODES, TRASH
 from penncloud.services.files.tree.entries import ROOT, Entry
@@ -55,14 +55,6 @@ _OWNER_INTERVAL_S: Final = 0.5
 # Each takes two of `MAX_WATCHES`.
 MAX_OWNERS: Final = 2000
 _READS_AT_ONCE: Final = 32
-# The average time between two clients' notifications of a change in a share. A sync takes about half of it.
-NOTIFICATION_PAUSE_S: Final = 0.008
-# After a late timer, pauses are shortened to recover up to this much time.
-_CATCH_UP_S: Final = 0.05
-# The longest wait for an idle reactor between two notifications.
-_MAX_IDLE_WAIT_S: Final = 0.05
-# The clients of all workers read from the same store, which can keep up with this many at full pace.
-_WORKERS_AT_FULL_PACE: Final = 2
 
 _log = Logger()
 
@@ -134,52 +126,6 @@ class _ReadQueue:
             await pace.step()
             await self._pool.start(self._waiting[0])
             self._waiting.popleft()
-
-
-class _Pacer:
-    """Lets recipients read one after the other. Owners take turns, so a large team delays no other share."""
-
-    def __init__(self, environment: Environment) -> None:
-        self._environment = environment
-        self._pause_s = NOTIFICATION_PAUSE_S * max(1, environment.workers / _WORKERS_AT_FULL_PACE)
-        self._waiting: dict[
-            str, dict[_User, None]
-        ] = {}  # by owner; both in the order of their turns
-        self._is_running = False
-
-    def add(self, owner: str, user: _User) -> None:
-        self._waiting.setdefault(owner, {})[user] = None
-        if not self._is_running:
-            self._is_running = True
-            Deferred.fromCoroutine(self._run())
-
-    async def _run(self) -> None:
-        clock = self._environment.reactor
-        next_s = clock.seconds()
-        while self._waiting:
-            owner = next(iter(self._waiting))
-            users = self._waiting.pop(owner)
-            user = next(iter(users))
-            del users[user]
-            if users:
-                self._waiting[owner] = users
-            if user.listeners:
-                user.follower.read_soon()
-                next_s = max(next_s, clock.seconds() - _CATCH_UP_S)
-                next_s += self._pause_s * len(user.listeners)
-                await deferLater(clock, max(0.0, next_s - clock.seconds()))
-                next_s += await self._wait_until_idle()
-        self._is_running = False
-
-    async def _wait_until_idle(self) -> float:
-        """Wait until the reactor is idle, or `_MAX_IDLE_WAIT_S` has passed. Return the seconds waited."""
-        seconds = self._environment.reactor.seconds
-        began_s: float = seconds()
-        while (asked_s := seconds()) < began_s + _MAX_IDLE_WAIT_S:
-            await self._environment.give_way()
-            if seconds() - asked_s < MAX_WAIT_S:
-                break  # `give_way` has not timed out, so the reactor was idle.
-        return float(seconds() - began_s)
 
 
 class _Share(NamedTuple):
@@ -308,7 +254,7 @@ class _State(NamedTuple):
 
 
 class _Owner:
-    def __init__(self, trees: Trees, queue: _ReadQueue, pacer: _Pacer, name: str) -> None:
+    def __init__(self, trees: Trees, queue: _ReadQueue, pacer: Pacer, name: str) -> None:
         self.recipients: dict[str, dict[_User, None]] = {}  # by the id of an entry
         self.states: dict[str, _State] = {}
         self._name = name
@@ -432,7 +378,7 @@ class _Owners:
     def __init__(self, trees: Trees, queue: _ReadQueue, limit: int) -> None:
         self._trees = trees
         self._queue = queue
-        self._pacer = _Pacer(trees.environment)
+        self._pacer = Pacer(trees.environment)
         self._limit = limit
         self._owners: dict[str, _Owner] = {}
 

@@ -6,16 +6,15 @@ from random import Random
 from attrs import evolve
 from msgspec.structs import replace
 from twisted.internet.defer import Deferred
-from twisted.internet.task import deferLater
 from twisted.trial.unittest import SynchronousTestCase
 from wsproto.events import BytesMessage, Ping, TextMessage
 
 from penncloud.platform.config import Http
-from penncloud.platform.scheduling.long_work import MAX_WAIT_S
 from penncloud.rpc.registration import PROXY_TOKEN_HEADER
 from penncloud.services.base.rights import SYSTEM
+from penncloud.services.files.pacer import NOTIFICATION_PAUSE_S
 from penncloud.services.files.tree.entries import ROOT, Item
-from penncloud.services.files.watches import NOTIFICATION_PAUSE_S, HomeWatches
+from penncloud.services.files.watches import HomeWatches
 from penncloud.services.identity.accounts import ProviderLink, Revocation
 from penncloud.services.identity.grants import Terms
 from penncloud.services.identity.rows import GROUP_ROW, GROUPS
@@ -426,10 +425,12 @@ class TeamTests(PushCase):
         self.assertGreater(self.average_pause_s(workers=8), 3 * NOTIFICATION_PAUSE_S)
 
     def test_a_process_that_is_never_idle_tells_its_clients_slowly(self):
-        def give_way():
-            return deferLater(self.servers.clock, 1.1 * MAX_WAIT_S)
+        pause_s = self.average_pause_s(busy_s=self.servers.clock.seconds)
+        self.assertGreater(pause_s, 5 * NOTIFICATION_PAUSE_S)
 
-        self.assertGreater(self.average_pause_s(give_way=give_way), 5 * NOTIFICATION_PAUSE_S)
+    def test_a_process_that_is_idle_half_of_the_time_keeps_the_pace(self):
+        pause_s = self.average_pause_s(busy_s=lambda: self.servers.clock.seconds() / 2)
+        self.assertLess(pause_s, 2.1 * NOTIFICATION_PAUSE_S)
 
 
 class LoginTests(PushCase):
