@@ -6,6 +6,7 @@ from functools import partial
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.base.notifications import Notification
+from penncloud.services.chat.model import GENERAL_ID
 from penncloud.services.chat.posting.expiry import expire
 from penncloud.services.notifications.announcer import MISSED_AFTER_S
 from penncloud.services.notifications.feature import NotificationsFeature
@@ -16,7 +17,7 @@ from tests.rights.table import ADMIN, OWNER
 from tests.rights.world import COLLEAGUE
 from tests.tiers import second_tier
 
-_POST = 'POST /api/v1/chat/channels/general/messages {"text": "Hello"}'
+_POST = 'POST /chat/c/general/messages {"id": "0a000000-0000-4000-8000-%012d", "text": "Hello"}'
 
 
 @second_tier
@@ -32,9 +33,9 @@ class MailGrowthTests(SynchronousTestCase):
         self.send(ADMIN, f"POST /api/v1/groups {json.dumps(group)}")
         self.send(ADMIN, f'PATCH /api/v1/groups/team{number} {{"mailbox": true}}')
 
-    def add_post(self, _):
+    def add_post(self, number):
         self.servers.clock.advance(5)
-        self.send(OWNER, _POST)
+        self.send(OWNER, _POST % number)
 
     def check(self, add, work, counted="cells"):
         counts = []
@@ -89,6 +90,6 @@ class MailGrowthTests(SynchronousTestCase):
             for number in range(posts):
                 self.add_post(number)
             self.reads.clear()
-            self.wait(expire(self.cloud.table, self.cloud.environment, "general"))
+            self.wait(expire(self.cloud.table, self.cloud.environment, GENERAL_ID))
             counts.append(self.reads["cells"])
         self.assertEqual(counts[1], counts[0])
