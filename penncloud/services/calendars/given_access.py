@@ -7,7 +7,6 @@ from functools import partial
 from attrs import frozen
 
 from penncloud.platform.i18n import tr
-from penncloud.services.base.concurrency import both
 from penncloud.services.base.records import name_of
 from penncloud.services.base.rights import Manage
 from penncloud.services.calendars.calendars import FEATURE, Calendars, busy_item
@@ -40,9 +39,10 @@ class GivenCalendars(GivenSource):
 
     async def given(self, owner: str) -> list[Given]:
         common = self._common
-        views, grants = await both(
-            self._calendars.owned_by(owner), common.grants.given(FEATURE, owner)
-        )
+        grants = await common.grants.given(FEATURE, owner)
+        if not grants:
+            return []
+        views = await self._calendars.owned_by(owner)
         names = await recipient_names(common.guests, common.renamed.username, grants)
         found: list[Given] = []
         for view in views:
