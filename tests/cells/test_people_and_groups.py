@@ -85,6 +85,17 @@ class GrowthTests(_Case):
         self.do(accounts.set_administrator("other", False))
         self.assertFalse(self.do(has_second()))
 
+    def test_replacing_the_members_checks_only_the_new_ones(self):
+        members = []
+        self.do(self.cloud.groups.create("lab"))
+
+        async def add_member(name):
+            await self.add_account(name)
+            members.append(name)
+
+        added = self.added_reads(add_member, lambda: self.cloud.groups.set_members("lab", members))
+        self.assertEqual(added, 0)
+
     def preview_removal(self):
         return self.cloud.previews.of(Action.removal("lab", ["leavy"]), actor="admin")
 

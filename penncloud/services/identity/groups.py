@@ -277,7 +277,8 @@ class Groups:
 
     async def set_members(self, name: str, users: Collection[str]) -> Group:
         """Replace the members of a group. Raises NoSuchGroup, NoSuchAccount."""
-        await self._check_accounts(users)
+        members = (await self.get(name)).members
+        await self._check_accounts([each for each in users if each not in members])
         return await self._change(name, lambda old: _with_members(old, {*users}))
 
     async def set_groups(self, user: str, names: Collection[str], base: Base = NO_BASE) -> None:
