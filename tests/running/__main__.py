@@ -8,14 +8,12 @@ import signal
 import sys
 import tempfile
 import time
-from collections.abc import Collection
 from pathlib import Path
 
 from twisted.python.filepath import FilePath
 from twisted.trial.util import _unusedTestDirectory
 
-from tests.long import IS_LONG
-from tests.running.budget import BOTH_TIERS, FIRST_TIER, Budget, UnitTimer, describe_cost
+from tests.running.budget import budget_warnings
 from tests.running.phases import CI, ROOT, TESTS, all_phases
 from tests.running.report import Report
 from tests.running.run import Run
@@ -23,12 +21,6 @@ from tests.tiers import IS_FIRST_TIER
 
 # Each further core adds two or three workers, with their clouds and browsers.
 _MAX_CORES = 4
-
-
-def _budget_for(phases: Collection[str]) -> Budget | None:
-    if IS_LONG or not set(TESTS) <= set(phases):
-        return None
-    return FIRST_TIER if IS_FIRST_TIER else BOTH_TIERS
 
 
 def main() -> int:
@@ -50,8 +42,7 @@ def main() -> int:
     place, lock = _unusedTestDirectory(FilePath(str(ROOT / "_trial_temp")))
     failures = place.child("failures")
     cores = min(len(os.sched_getaffinity(0)), _MAX_CORES)
-    budget = _budget_for(names)
-    unit_timer = UnitTimer()
+    has_budget = IS_FIRST_TIER and set(TESTS) <= set(names)
     with tempfile.TemporaryDirectory(prefix="penncloud-tests-") as cache:
         environment = os.environ | {
             "PATH": f"{os.environ['PATH']}{os.pathsep}{Path(sys.executable).parent}",
@@ -64,14 +55,14 @@ def main() -> int:
             Run(Path(place.path), environment, report).run(selected, cores)
         except KeyboardInterrupt:
             report.add_result("the whole run", "ERROR", "interrupted")
-            budget = None
+            has_budget = False
         finally:
             lock.unlock()
     with open(place.child("times.tsv").path, "w") as table:
         for module, times in sorted(report.modules.items(), key=lambda x: -x[1].processor_s):
             print(f"{times.wall_s:.2f}\t{times.processor_s:.2f}\t{module}", file=table)
-    cost = describe_cost(report.processor_s(phases), unit_timer.stop(), budget)
-    report.finish(time.monotonic() - start_s, cost)
+    warnings = budget_warnings(report.modules) if has_budget else []
+    report.finish(time.monotonic() - start_s, warnings)
     if failures.exists():
         print(f"Screenshots, traces and logs of the failed journeys are in {failures.path}")
     return 0 if report.has_passed else 1

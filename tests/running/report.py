@@ -63,10 +63,7 @@ class Report:
             self._phases[phase].spans.append((start_s, end_s))
             self._phases[phase].processor_s += processor_s
 
-    def processor_s(self, phases: Iterable[str]) -> float:
-        return sum(self._phases[name].processor_s for name in phases if name in self._phases)
-
-    def finish(self, wall_s: float, cost: str = "") -> None:
+    def finish(self, wall_s: float, warnings: Iterable[str] = ()) -> None:
         """Print the summary. The most important part is last, because viewers often show only the end."""
         failed = [each for each in self._details if each[0] in _FAILED]
         for outcome, test, text in [*(x for x in self._details if x not in failed), *failed]:
@@ -81,7 +78,9 @@ class Report:
         in_order = sorted(slowest, key=lambda name: -self.modules[name].wall_s)
         self._print_table("slowest modules", {name: self.modules[name] for name in in_order})
         self._print_table("phases", phases)
-        self._print(f"\n{cost}\n")
+        self._print("")
+        for warning in warnings:
+            self._print(warning)
         for outcome, test, _ in failed:
             self._print(f"{test} ... [{outcome}]")
         names = {"SKIPPED": "skips", "FAIL": "failures", "ERROR": "errors", "OK": "successes"}

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from tests.running.budget import Budget, UnitTimer, describe_cost
+from tests.running.budget import budget_warnings
 from tests.running.phases import (
     CI,
     ROOT,
@@ -17,7 +17,7 @@ from tests.running.phases import (
     mentions_disasters,
     source_of,
 )
-from tests.running.report import Report
+from tests.running.report import Report, Times
 from tests.running.run import Run
 
 SAMPLES = "tests.running.samples."
@@ -86,29 +86,28 @@ class RunTests(SynchronousTestCase):
         module = float(re.search(rf"(\S+)  {SAMPLES}detached\n", self.output)[1])
         phase = float(re.search(r"(\S+)  serving\n", self.output)[1])
         self.assertTrue(0.25 <= module <= phase, self.output)
-        self.assertLess(self.report.processor_s(["later"]), phase)
+        self.assertLess(float(re.search(r"(\S+)  later\n", self.output)[1]), phase)
         self.assertFalse(Path(f"/proc/{int((self.directory / 'server.pid').read_text())}").exists())
 
 
 class BudgetTests(SynchronousTestCase):
-    def test_a_slower_machine_needs_the_same_units(self):
-        budget = Budget("a tier", 2000)
-        for processor_s, unit_s, unit in ((100, 0.05, "50.0 ms"), (300, 0.15, "150.0 ms")):
-            self.assertEqual(
-                describe_cost(processor_s, unit_s, budget),
-                f"CPU time: 2,000 units of {unit}. The budget of a tier is 2,000.",
-            )
+    def test_only_the_share_of_a_module_counts(self):
+        for scale in (1, 100):
+            modules = {f"small{n}": Times(processor_s=scale) for n in range(91)}
+            modules["large"] = Times(processor_s=9 * scale)
+            self.assertEqual(budget_warnings(modules), [])
+            modules["large"] = Times(processor_s=13 * scale)
+            [warning] = budget_warnings(modules)
+            self.assertIn("large takes 12.5% of the CPU time, and the budget is 10%.", warning)
 
     def test_a_run_over_its_budget_warns_and_passes(self):
         output = io.StringIO()
         report = Report(output)
         report.add_result("a", "OK")
-        report.finish(1, describe_cost(100, 0.05, Budget("a tier", 1900)))
-        self.assertIn("WARNING: This run is 100 units over its budget.", output.getvalue())
+        report.add_module("a", 1, 1)
+        report.finish(1, budget_warnings(report.modules))
+        self.assertIn("WARNING: a takes 100.0%", output.getvalue())
         self.assertTrue(output.getvalue().endswith("PASSED (successes=1)\n"))
-
-    def test_the_shortest_run_has_a_unit(self):
-        self.assertGreater(UnitTimer().stop(), 0)
 
 
 class PhaseTests(SynchronousTestCase):
