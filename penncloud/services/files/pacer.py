@@ -20,7 +20,7 @@ NOTIFICATION_PAUSE_S: Final = 0.006
 # A pause lasts until the process has been idle for this share of it, but no longer than `MAX_PAUSE_S`.
 IDLE_SHARE: Final = 0.25
 MAX_PAUSE_S: Final = 0.05
-_CHECK_S: Final = 0.002
+_PRECISION_S: Final = 0.001  # of timers
 # The clients of all workers read from the same store, which can keep up with this many at full pace.
 _WORKERS_AT_FULL_PACE: Final = 2
 
@@ -67,7 +67,9 @@ class Pacer:
         clock, busy_s = self._environment.reactor, self._environment.busy_s
         began_s, was_busy_s = clock.seconds(), busy_s()
         await deferLater(clock, self._pause_s * clients)
-        while (paused_s := clock.seconds() - began_s) < MAX_PAUSE_S * clients:
-            if busy_s() - was_busy_s <= (1 - IDLE_SHARE) * paused_s:
-                break
-            await deferLater(clock, _CHECK_S)
+        while True:
+            needed_s = min((busy_s() - was_busy_s) / (1 - IDLE_SHARE), MAX_PAUSE_S * clients)
+            missing_s = began_s + needed_s - clock.seconds()
+            if missing_s < _PRECISION_S:
+                return
+            await deferLater(clock, missing_s)
