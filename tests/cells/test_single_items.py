@@ -10,6 +10,7 @@ from penncloud.services.files.history.past import present_moment
 from penncloud.services.files.history.recent import trim_logs
 from penncloud.services.files.tree.changes import KEPT_RECORDS
 from penncloud.services.files.tree.entries import ROOT
+from penncloud.services.files.tree.rows import INDEXING
 from tests.cells.scenario import world
 from tests.harness.costs import count_reads
 from tests.rights.rows.booking import API as BOOKING_API
@@ -74,6 +75,11 @@ class SingleItemTests(SynchronousTestCase):
         self.check_constant(self.add_group, partial(self.send, OWNER, search), repetitions=4)
         self.send(COLLEAGUE, "PUT /dav/team3/zebras.txt text")
         self.assertIn("team3/zebras.txt", self.send(OWNER, search).body)
+
+    def test_search_requests_no_index_for_an_empty_team_folder(self):
+        self.add_group(0)
+        self.send(OWNER, "GET /file/search?q=zebra")
+        self.assertIsNone(self.wait(self.cloud.jobs.find(INDEXING, "team0")))
 
     def test_link_of_a_team_is_found_without_the_other_teams(self):
         self.add_group(99)

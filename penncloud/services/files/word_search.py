@@ -189,7 +189,8 @@ async def _read_state(trees: Trees, owner: str) -> State | None:
     """Return None if the search has been switched on, and the sweep has not come to this owner yet."""
     files = Files(trees)
     state = await files.words(owner).index.read_state()
-    return None if not state.version and await files.tree(owner).exists() else state
+    # A new team folder has no index either, but nothing to put into it.
+    return None if not state.version and (await files.tree(owner).root()).size else state
 
 
 async def _visible(
