@@ -8,6 +8,8 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.services.base.migrations import DataVersion
 from penncloud.services.files.history.past import present_moment
 from penncloud.services.files.history.recent import trim_logs
+from penncloud.services.files.home.favourites import Favourites
+from penncloud.services.files.tree.cells import FEW_MOUNTS
 from penncloud.services.files.tree.changes import KEPT_RECORDS
 from penncloud.services.files.tree.entries import ROOT
 from penncloud.services.files.tree.rows import INDEXING
@@ -15,7 +17,7 @@ from tests.cells.scenario import world
 from tests.harness.costs import count_reads
 from tests.rights.rows.booking import API as BOOKING_API
 from tests.rights.rows.booking import _settings
-from tests.rights.rows.files import NC, SEARCH
+from tests.rights.rows.files import FAVOURITES, NC, SEARCH
 from tests.rights.servers import Servers
 from tests.rights.table import ADMIN, OWNER
 from tests.rights.world import COLLEAGUE
@@ -75,6 +77,16 @@ class SingleItemTests(SynchronousTestCase):
         self.check_constant(self.add_group, partial(self.send, OWNER, search), repetitions=4)
         self.send(COLLEAGUE, "PUT /dav/team3/zebras.txt text")
         self.assertIn("team3/zebras.txt", self.send(OWNER, search).body)
+
+    def test_favourites_skip_team_folders_without_any(self):
+        for number in range(99, 99 + FEW_MOUNTS):  # Fewer are read in another way.
+            self.add_group(number)
+        self.send(OWNER, "PUT /dav/team99/plan.txt text")
+        entry = self.wait(self.home.lookup(("team99", "plan.txt")))
+        self.wait(Favourites(self.home.own).mark(entry, is_favourite=True))
+        report = partial(self.send, OWNER, f"REPORT {NC}/files/{OWNER} {FAVOURITES}")
+        self.check_constant(self.add_group, report, repetitions=4)
+        self.assertIn("team99/plan.txt", report().body)
 
     def test_search_requests_no_index_for_an_empty_team_folder(self):
         self.add_group(0)

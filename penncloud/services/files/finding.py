@@ -14,6 +14,7 @@ import heapq
 import math
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Collection, Sequence
+from itertools import compress
 from typing import Final
 
 from attrs import define, field, frozen
@@ -23,8 +24,9 @@ from penncloud.platform.scheduling.long_work import Pace
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.locks import Path
 from penncloud.services.base.rights import Read
-from penncloud.services.files.home.places import Place
+from penncloud.services.files.home.places import Place, Places
 from penncloud.services.files.home.searches import shared_with_names
+from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.search.name_search import NameSearch
 from penncloud.services.files.service import Files
 from penncloud.services.files.tree.entries import (
@@ -102,9 +104,8 @@ async def find_latest(
     by_owner = defaultdict(list, {place.tree.user: [(place, top.names)]})
     if top.id == ROOT:
         mounted = await home.places.mounted()
-        searched = {shared.shared for shared, entry in mounted if entry.is_folder}
-        if query.bounds.has_word:
-            searched &= {x.shared for x in await shared_with_names(home.places, query.bounds.word)}
+        folders = [shared for shared, entry in mounted if entry.is_folder]
+        searched = {each.shared for each in await _may_match(home.places, folders, query.bounds)}
         for shared, entry in mounted:
             results.offer((entry.name,), entry)
             if shared.shared in searched:
@@ -112,6 +113,22 @@ async def find_latest(
     searches = (_Search(tops, results, files.trees.memory.names) for tops in by_owner.values())
     await gather(search.run() for search in searches)
     return results.sorted()
+
+
+async def _may_match(
+    places: Places, folders: Sequence[Place[Read]], bounds: Bounds
+) -> Sequence[Place[Read]]:
+    """Return the shared folders that can have results. Owners without a change take no read of their own."""
+    if bounds.ids is not None:
+        trees, owners = places.trees.direct, sorted({each.tree.user for each in folders})
+        answers = await trees.reads.map(_has_any, owners, trees, frozenset(bounds.ids))
+        matching = set(compress(owners, answers))
+        return [each for each in folders if each.tree.user in matching]
+    return await shared_with_names(places, bounds.word) if bounds.has_word else folders
+
+
+async def _has_any(trees: Trees, ids: frozenset[str], owner: str) -> bool:
+    return bool(await Locator(trees.tree(owner)).locations(sorted(ids)))
 
 
 @define
