@@ -122,6 +122,16 @@ class PostTests(ListCase):
         self.assertIn("Your post to team was not sent", subjects)
         self.assertEqual(await self.counts("alice", folder="trash"), [0])
 
+    async def test_a_decision_deletes_the_notifications_that_quote_the_post(self):
+        notifications = self.world.cloud.notifications
+        await self.write("carol")
+        await self.distribute()
+        self.assertEqual(len((await notifications.stored("alice")).notifications), 1)
+        [held] = (await self.list.overview()).held
+        await self.list.decide(held.id, is_approved=False)
+        await self.distribute()
+        self.assertEqual((await notifications.stored("alice")).notifications, [])
+
     async def test_author_is_told_of_a_post_that_expires_while_the_list_is_off(self):
         await self.receive("team", message=post())
         await self.world.cloud.groups.update("team", is_list=False)

@@ -26,7 +26,7 @@ from penncloud.services.formats.addresses import Address, BadAddress, parse_addr
 from penncloud.services.mail.addresses.destinations import Author, old_targets, owners_of
 from penncloud.services.mail.delivery.forwarding import Origin
 from penncloud.services.mail.delivery.local_delivery import LocalDelivery, RecipientsLeft
-from penncloud.services.mail.lists.notifications import announce
+from penncloud.services.mail.lists.notifications import announce, clear_announcements
 from penncloud.services.mail.lists.rewriting import copy_header, unsubscribe_fields
 from penncloud.services.mail.lists.rows import (
     LOCALES,
@@ -186,8 +186,7 @@ class Distribution:
             await self._record("discarded", post, detail)
         await release_bodies(self._delivery, self._list.reference, post)
         if post.reason:  # It was held, so the managers have notifications about it.
-            for user in await self._list.moderators():
-                await self._list.common.notifications.purge(user)
+            await clear_announcements(self._list, post)
         await self._row.mutate(stored.replace(None))
 
     async def _keep_held(self, stored: _Stored) -> float:

@@ -32,9 +32,18 @@ REASONS: Final[Mapping[HoldReason, str]] = {
 }
 
 
+def _key(name: str, post: Post) -> str:
+    return f"lists/{name}/{post.id}"
+
+
+async def clear_announcements(found: MailingList, post: Post) -> None:
+    for user in await found.moderators():
+        await found.common.notifications.clear(user, _key(found.name, post))
+
+
 async def announce(found: MailingList, post: Post) -> None:
     """Notify the managers of a held post, and its author if that is a local user. This is idempotent."""
-    key = f"lists/{found.name}/{post.id}"
+    key = _key(found.name, post)
     title = tr("A post to {list} is awaiting approval", list=found.name)
     # The reason is first, so that a long subject cannot push a warning out of sight.
     text = tr(
@@ -73,7 +82,7 @@ class HeldPosts(Source):
             found = await find_list(self._common, name)
             if found and found.group.is_list and user in await found.moderators():
                 posts = await found.row.values(POSTS)
-                held.update(f"lists/{name}/{each.id}" for each in posts if each.stage == "held")
+                held.update(_key(name, each) for each in posts if each.stage == "held")
                 rows.append(found.row.name)
         current = [each for each in stored if each.key in held]
         return SourceNotifications(current, len(current), rows)
