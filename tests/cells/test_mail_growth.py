@@ -10,6 +10,7 @@ from penncloud.services.chat.model import GENERAL_ID
 from penncloud.services.chat.posting.expiry import expire
 from penncloud.services.notifications.announcer import MISSED_AFTER_S
 from penncloud.services.notifications.feature import NotificationsFeature
+from penncloud.store.table import PAGE_CELLS
 from tests.cells.scenario import world
 from tests.harness.costs import count_reads
 from tests.rights.servers import Servers
@@ -57,6 +58,14 @@ class MailGrowthTests(SynchronousTestCase):
     def test_folders_of_the_own_mailbox(self):
         self.check(self.add_group, lambda: self.wait(self.cloud.mail.mailbox(OWNER).folders()))
 
+    def test_folders_that_take_several_pages(self):
+        mailbox = self.cloud.mail.mailbox(OWNER)
+        for number in range(PAGE_CELLS):
+            folder = self.wait(mailbox.folder_list.create(f"Folder {number}"))
+            self.wait(mailbox.folder_list.set_listed(folder.id, 1))
+        complete = self.wait(mailbox.overview(with_groups=True))
+        self.assertEqual(self.wait(mailbox.folders()), complete.folders)
+
     def test_imap_in_the_own_mailbox(self):
         self.check_request("IMAP STATUS INBOX (MESSAGES)")
 
@@ -82,6 +91,23 @@ class MailGrowthTests(SynchronousTestCase):
         self.servers.clock.advance(MISSED_AFTER_S)
         self.assertIsNone(self.follow_up())
         self.assertEqual(self.wait(notifications.stored(OWNER)).notifications, [])
+
+    def test_purge_asks_only_the_sources_of_stored_notifications(self):
+        notifications = self.cloud.notifications
+        self.wait(notifications.clear(OWNER, ""))
+        self.wait(notifications.add(OWNER, Notification("chat/gone/1", "channel", "A", "", "/")))
+        mail_reads = count_reads(self.servers.table, b"mail/")
+        self.wait(notifications.purge(OWNER))
+        self.assertEqual(mail_reads["requests"], 0)
+        self.assertEqual(self.wait(notifications.stored(OWNER)).notifications, [])
+
+    def test_search_for_a_channel(self):
+        def add_channel(number):
+            self.send(COLLEAGUE, f'POST /api/v1/chat/channels {{"name": "other{number}"}}')
+
+        self.check(
+            add_channel, partial(self.send, OWNER, "GET /api/v1/search?q=zebra&kind=channel")
+        )
 
     def test_first_expiry_in_a_channel(self):
         counts = []

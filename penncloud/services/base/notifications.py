@@ -471,7 +471,8 @@ class Notifications:
         row = self._row(user)
         if not (stored := await row.page(_NEW, _MAX_READ)):
             return
-        news = await self.all_news(user)
+        names = {each.source for each in stored.values()}
+        news = await self._read_news(user, [each for each in self.sources if each.name in names])
         if news.outdated:
             await self.clear(user, "", set(news.outdated).__contains__)
         present = {each.key: each for each in news.notifications}
