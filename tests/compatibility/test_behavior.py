@@ -115,6 +115,12 @@ class ComparisonTests(SynchronousTestCase):
         ):
             self.assertEqual(self.paths(old, new), [])
 
+    def test_a_port_is_masked_only_after_its_host(self):
+        simplifier = Simplifier({"imap_port": "20000"}, 1_800_000_000)
+        kept = ["DTSTART:20411027T020000", "quota 20000 of 2000000"]
+        response = simplifier.response({"reply": "\n".join([*kept, "at 127.0.0.1:20000"])})
+        self.assertEqual(response["reply"], [*kept, "at <host>"])
+
     def test_losses_and_changes_are_differences(self):
         for old, new, path in (
             ('[{"a": 1, "b": 2}]', '[{"a": 1}]', ".body[].b"),

@@ -43,7 +43,12 @@ class Simplifier:
     """Simplifies the responses of one cloud. `variables` has the texts that are known to differ."""
 
     def __init__(self, variables, now):
-        named = {text: name for name, text in variables.items() if len(text) > 3}
+        # The number of a port can also be a quota or part of a time, so it is masked only after its host.
+        named = {
+            text: name
+            for name, text in variables.items()
+            if len(text) > 3 and not name.endswith("_port")
+        }
         self._variables = sorted(named.items(), key=lambda each: -len(each[0]))
         self._now = now
 
