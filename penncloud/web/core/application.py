@@ -18,7 +18,6 @@ from typing import Any, Final, Literal, TypeVar
 from urllib.parse import quote, unquote
 
 import msgspec
-from attrs import frozen
 from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 from twisted.python.failure import Failure
@@ -93,8 +92,7 @@ ErrorStatuses = Mapping[type[PennCloudError], int]
 _Handler = TypeVar("_Handler", bound=Callable[..., Any])
 
 
-@frozen
-class Route:
+class Route(msgspec.Struct, frozen=True):
     """Options of a route, see `Application.route`."""
 
     access: Access
@@ -117,10 +115,11 @@ class Application:
     def __init__(self, context: WebContext) -> None:
         self._context = context
         self._routes: dict[str, Route] = {}
+        self._functions: dict[str, Callable[..., Any]] = {}
         self._error_bodies: dict[bytes, ErrorBody] = {}
         self._slots = BodySlots()
         self._whole_slots = BodySlots(MAX_WHOLE_BODIES, MAX_WHOLE_BODIES_PER_ACCOUNT)
-        self.router = Router(self._handle_error)
+        self.router = Router(self._handle_request, self._handle_error)
 
     @property
     def url_map(self) -> Map:
@@ -181,12 +180,8 @@ class Application:
             # Unique, although routes can share a function, and features can use the same names.
             endpoint = f"{function.__module__}.{function.__qualname__} {url} {','.join(methods)}"
             self._routes[endpoint] = route
-
-            def handle(request: WebRequest, /, **variables: Any) -> Deferred[Any]:
-                response = self._respond(route, request, partial(function, request, **variables))
-                return self._shield(Deferred.fromCoroutine(response))
-
-            self.router.add(url, handle, methods=methods, endpoint=endpoint, **rule)
+            self._functions[endpoint] = function
+            self.router.add(url, endpoint, methods=methods, **rule)
             return function
 
         return register
@@ -203,6 +198,13 @@ class Application:
         except HTTPException:
             return None
         return self._routes[endpoint]
+
+    def _handle_request(
+        self, endpoint: str, request: WebRequest, variables: Mapping[str, Any]
+    ) -> Deferred[Any]:
+        call = partial(self._functions[endpoint], request, **variables)
+        response = self._respond(self._routes[endpoint], request, call)
+        return self._shield(Deferred.fromCoroutine(response))
 
     async def _respond(
         self, route: Route, request: WebRequest, call: Callable[[], Any]

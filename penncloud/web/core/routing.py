@@ -1,13 +1,12 @@
 """Finds the route of a request with Klein, and compiles routes only when a request could match them.
 
 Werkzeug compiles two functions for each rule. With all routes, creating a `SiteServer` would take 0.21 s of
-CPU time instead of 0.013 s. Each frontend and worker does that at its start.
+CPU time instead of 0.009 s. Each frontend and worker does that at its start.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from functools import partial
 from typing import Any, Final
 
 from klein import Klein
@@ -19,9 +18,14 @@ _PREFIX_SEGMENTS: Final = 4
 
 
 class Router(KleinResource):
-    """The resource of all routes. `on_error(request, failure)` responds if a route or its search fails."""
+    """The resource of all routes.
 
-    def __init__(self, on_error: Callable[..., Any]) -> None:
+    `on_request(endpoint, request, variables)` responds to a request for a route, and
+    `on_error(request, failure)` responds if a route or its search fails.
+    """
+
+    def __init__(self, on_request: Callable[..., Any], on_error: Callable[..., Any]) -> None:
+        self._on_request = on_request
         self._klein = Klein()
         super().__init__(self._klein)
         self._klein.handle_errors(Exception)(on_error)
@@ -30,17 +34,17 @@ class Router(KleinResource):
         self._klein.url_map.merge_slashes = False
         self._matcher = self._klein.url_map.bind("")
         # Routes of equal rank have the same prefix, so Werkzeug gets them in the order of `add`.
-        self._uncompiled: dict[tuple[str, ...], list[Callable[[], object]]] = {}
+        self._uncompiled: dict[tuple[str, ...], list[tuple[str, str, dict[str, Any]]]] = {}
 
-    def add(self, url: str, handler: Callable[..., Any], **rule: Any) -> None:
-        """Add a route. `rule` has the options of Werkzeug's `Rule`."""
+    def add(self, url: str, endpoint: str, **rule: Any) -> None:
+        """Add a route with the name `endpoint`. `rule` has the options of Werkzeug's `Rule`."""
         fixed, variable, _ = url.partition("<")
         prefix = fixed.rpartition("/")[0] if variable else fixed.rstrip("/")
         key = tuple(prefix.split("/")[1 : _PREFIX_SEGMENTS + 1])
-        self._uncompiled.setdefault(key, []).append(partial(self._compile, url, handler, rule))
+        self._uncompiled.setdefault(key, []).append((url, endpoint, rule))
 
     def find_endpoint(self, method: str, path: str) -> str:
-        """Return the `endpoint` of a request's route. Raises Werkzeug's HTTPException."""
+        """Return the endpoint of a request's route. Raises Werkzeug's HTTPException."""
         self._compile_candidates(path)
         endpoint: str = self._matcher.match(path, method)[0]
         return endpoint
@@ -61,8 +65,11 @@ class Router(KleinResource):
 
     def _compile_groups(self, keys: Sequence[tuple[str, ...]]) -> None:
         for key in keys:
-            for compile_route in self._uncompiled.pop(key, ()):
-                compile_route()
+            for url, endpoint, rule in self._uncompiled.pop(key, ()):
+                self._compile(url, endpoint, rule)
 
-    def _compile(self, url: str, handler: Callable[..., Any], rule: dict[str, Any]) -> None:
-        self._klein.route(url, **rule)(handler)
+    def _compile(self, url: str, endpoint: str, rule: dict[str, Any]) -> None:
+        def handle(request: Any, /, **variables: Any) -> Any:
+            return self._on_request(endpoint, request, variables)
+
+        self._klein.route(url, endpoint=endpoint, **rule)(handle)

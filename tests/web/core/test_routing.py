@@ -39,9 +39,9 @@ class RoutingTests(TestCase):
             self.assertEqual(_outcome(router.find_endpoint, method, path), expected, path)
 
     def test_only_candidates_are_compiled(self):
-        router = Router(print)
+        router = Router(print, print)
         for url in ("/a/<unknown_converter:b>", "/b/<c>"):
-            router.add(url, lambda _: b"", endpoint=url)
+            router.add(url, endpoint=url)
         self.assertEqual(router.find_endpoint("GET", "/b/1"), "/b/<c>")
         self.assertRaises(LookupError, router.find_endpoint, "GET", "/a/1")
 
