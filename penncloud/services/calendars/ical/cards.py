@@ -11,7 +11,7 @@ import zlib
 from contextlib import suppress
 from decimal import Decimal
 from fractions import Fraction
-from math import floor
+from math import ceil, floor
 from typing import Final
 
 from attrs import frozen
@@ -82,8 +82,9 @@ def order_between(above: Decimal | None, below: Decimal | None, uid: str) -> Dec
         low = high - 2 if above is None else Fraction(above)
     if (high - low) * 10**MAX_DECIMALS < 4 * _OFFSETS:
         return None
+    min_scale = ceil(4 * _OFFSETS / (high - low))
     decimals = 0
-    while (high - low) * 10**decimals < 4 * _OFFSETS:
+    while 10**decimals < min_scale:
         decimals += 1
     middle = floor((low + high) / 2 * 10**decimals)
     return _decimal(middle + _hash(uid) % _OFFSETS - _OFFSETS // 2, decimals)
