@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import inspect
+import sys
+
 from hypothesis import given
 from hypothesis import strategies as st
 from twisted.protocols.basic import LineReceiver
@@ -79,10 +82,13 @@ class ReceiverTests(SynchronousTestCase):
         self.assertIsInstance(error, Malformed)
         self.assertEqual((error.code, error.fatal), ("FRAMING", True))
 
-    def test_many_long_values_in_one_piece(self):
+    def test_many_long_values_in_one_piece_need_no_recursion(self):
+        # LineReceiver copies the rest of the piece for each value, so a thousand would take many seconds.
+        self.addCleanup(sys.setrecursionlimit, sys.getrecursionlimit())
+        sys.setrecursionlimit(len(inspect.stack(0)) + 80)
         value = b"x" * (2 * MAX_HEADER_BYTES)
-        found = receive([b"PUTV;r;c;%d;%b\n" % (len(value), value) * 1200])
-        self.assertEqual(found, [Put(b"r", b"c", value)] * 1200)
+        found = receive([b"PUTV;r;c;%d;%b\n" % (len(value), value) * 100])
+        self.assertEqual(found, [Put(b"r", b"c", value)] * 100)
 
     def test_longest_line_with_either_ending(self):
         for ending in (b"\n", b"\r\n"):
