@@ -422,8 +422,8 @@ class Notifications:
 
     async def stored(self, user: str) -> StoredNotifications:
         """Return what is stored for a user, with one read. No source has confirmed it, so do not show it."""
-        columns = [SETTINGS, _HAS_PUSH, _DISMISSED]
-        loaded = await self._row(user).load(columns, [_NEW.first(_MAX_READ)])
+        row = self._row(user)
+        loaded = await row.load([SETTINGS, _HAS_PUSH, _DISMISSED], [_NEW.first(_MAX_READ)])
         return StoredNotifications(
             notifications=loaded.page(_NEW).values(),
             settings=loaded[SETTINGS].value or Settings(),

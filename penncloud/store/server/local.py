@@ -1,9 +1,9 @@
 """In-process access to a storage server: the key-value requests, without a connection.
 
 A read of cached data is answered at once. The replies to mutations and the notifications come in the
-reactor's next turn, so that no client runs in the middle of a commit. So do the replies to the reads of a request
-that has run long in this turn: loops that read rely on other requests running meanwhile. Each request has
-its own allowance. With one for all, every read on a busy server would wait for a whole turn.
+reactor's next turn, so that no client runs in the middle of a commit. So do the replies to the reads of a
+request that has run long in this turn: loops that read rely on other requests running meanwhile. Each request
+has its own allowance. With one for all, every read on a busy server would wait for a whole turn.
 
 Compared with a connection, this saves a fifth of the CPU time in `bench.everyday` with changing data.
 """
