@@ -18,6 +18,7 @@ from bench.features.growers import GROWERS, Grower, Site
 from bench.features.metered_table import MeteredTable
 from penncloud.services.base.declarations import convert_old_data
 from penncloud.services.base.migrations import DataVersion
+from penncloud.services.files.tree.rows import CLEANUP
 from tests.rights.rows import (
     FEATURES,
     THINGS,
@@ -118,6 +119,8 @@ def _grow(original: World, seed: int, numbers: dict[Grower, range]) -> World:
         tip = world.make(thing, documents.WORKBOOK).json["tip"]
         world.define(thing, sheet_key=f"{tip['key']}@{tip['position']}")
         document_history.find_segment(world, thing)
+    # A cleanup saves the index of names after its first use. That would count for every change of a file.
+    servers.wait(servers.cloud.jobs.schedule(CLEANUP, OWNER))
     world.settle()
     world.take_present()
     world.present = evolve(world.present, time_s=world.present.time_s + servers.clock_error_s)
