@@ -26,21 +26,41 @@ from bench.features.growers import DIMENSIONS
 from bench.features.measuring import Bench, Result
 
 
-def _arguments() -> argparse.Namespace:
+def _pattern(text: str) -> re.Pattern[str]:
+    try:
+        return re.compile(text)
+    except re.PatternError as error:
+        raise argparse.ArgumentTypeError(f"not a regular expression: {error}") from None
+
+
+def _count(text: str) -> int:
+    if not text.isdecimal() or int(text) < 1:
+        raise argparse.ArgumentTypeError("must be a whole number, at least 1")
+    return int(text)
+
+
+def _directory(text: str) -> Path:
+    path = Path(text)
+    if path.exists() and not path.is_dir():
+        raise argparse.ArgumentTypeError(f"{path} is not a directory")
+    return path
+
+
+def _arguments(words: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     add = parser.add_argument
-    add("--only", metavar="REGEX", default="", help="time the rows whose name contains a match")
+    add("--only", metavar="REGEX", type=_pattern, default="", help="selects rows by their name")
     add("--dimension", action="append", choices=DIMENSIONS, help="can be repeated; default: all")
     add("--seed", type=int, default=1, help="chooses the sizes and the contents")
-    add("--keep", metavar="DIRECTORY", type=Path, help="save the built clouds, or reuse them")
-    add("--samples", type=int, default=2, help="of each time")
+    add("--keep", metavar="DIRECTORY", type=_directory, help="save the built clouds, or reuse them")
+    add("--samples", type=_count, default=2, help="of each time")
     add("--top", type=int, default=30, help="rows in each table, besides the marked ones")
-    add("--processes", type=int, default=1)
+    add("--processes", type=_count, default=1, help="rows that are measured at once")
     add("--show", action="store_true", help="print reads and calls; this inflates the times")
     add("--list", action="store_true", help="only print the names of the rows")
-    return parser.parse_args()
+    return parser.parse_args(words)
 
 
 def _measure(bench: Bench, chosen: Sequence[cases.Case], processes: int) -> list[Result]:
@@ -58,12 +78,15 @@ def _measure(bench: Bench, chosen: Sequence[cases.Case], processes: int) -> list
     return results
 
 
-def main() -> int:
-    arguments = _arguments()
+def main(words: Sequence[str]) -> int:
+    arguments = _arguments(words)
     everything = cases.everything()
-    chosen = [each for each in everything if re.search(arguments.only, each.name)]
+    chosen = [each for each in everything if arguments.only.search(each.name)]
     if not chosen:
-        raise SystemExit("No row matches. --list prints their names.")
+        raise SystemExit(
+            "No row matches. --list prints their names. A new route, command or job has no row"
+            " until you add one; see docs/developing/timing.md."
+        )
     if arguments.list:
         print(*(each.name for each in chosen), sep="\n")
         return 0
@@ -89,4 +112,7 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    try:
+        sys.exit(main(sys.argv[1:]))
+    except KeyboardInterrupt:
+        sys.exit(130)

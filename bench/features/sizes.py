@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import multiprocessing
 import pickle
+import signal
 import sys
 import time
 from collections.abc import Mapping, Sequence
@@ -65,6 +66,8 @@ def build(dimensions: Sequence[str], seed: int, keep: Path | None) -> dict[str, 
 
 
 def _add_missing(paths: Mapping[str, Path], seed: int) -> None:
+    # Twisted would catch a KeyboardInterrupt, and fail only the request or job that is running.
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
     for size, path in paths.items():
         if not path.exists():
             start_s = time.process_time()
@@ -129,8 +132,11 @@ def _grow(original: World, seed: int, numbers: dict[Grower, range]) -> World:
 
 
 def _load(path: Path) -> World:
-    with path.open("rb") as file:
-        return _Loader(file).load()
+    try:
+        with path.open("rb") as file:
+            return _Loader(file).load()
+    except (pickle.UnpicklingError, EOFError, ImportError, AttributeError) as error:
+        raise SystemExit(f"{path} cannot be read ({error}). Empty the directory.") from None
 
 
 def _save(world: World, path: Path) -> None:

@@ -3,12 +3,15 @@
 import re
 import subprocess
 import sys
+from contextlib import redirect_stderr
+from io import StringIO
 from pathlib import Path
 
 from attrs import evolve
 from twisted.trial.unittest import SynchronousTestCase
 
-from bench.features import cases, report
+from bench.features import cases, report, sizes
+from bench.features.__main__ import main
 from bench.features.completeness import gaps
 from bench.features.costs import Cost
 from bench.features.measuring import CHANGED, JOBS, REPEATED, Result
@@ -33,6 +36,22 @@ class CompletenessTests(SynchronousTestCase):
             [each.partition(" has no row")[0] for each in gaps(world(), left)],
             ["The route GET /file/recent", "The command user list", "The job chat-index"],
         )
+
+
+class OptionTests(SynchronousTestCase):
+    def test_bad_values_are_refused_before_a_cloud_is_built(self):
+        for option in ("--only=GET (", "--samples=0", "--processes=0", f"--keep={__file__}"):
+            with redirect_stderr(StringIO()) as printed:
+                error = self.assertRaises(SystemExit, main, ["--list", option])
+            self.assertEqual(error.code, 2)
+            self.assertIn(f"argument {option.partition('=')[0]}: ", printed.getvalue())
+
+    def test_an_unreadable_cloud_is_named(self):
+        keep = Path(self.mktemp())
+        keep.mkdir()
+        (keep / "usual-1.pickle").write_bytes(b"cmodule_of_an_earlier_commit\nWorld\n.")
+        error = self.assertRaises(SystemExit, sizes.build, [], 1, keep)
+        self.assertRegex(error.code, r"usual-1\.pickle cannot be read .* Empty the directory")
 
 
 class MarkTests(SynchronousTestCase):
