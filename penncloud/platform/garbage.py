@@ -16,7 +16,7 @@ from typing import Final
 
 # A threshold of the garbage collector that is not reached.
 _NEVER: Final = 2**31 - 1
-# The growth of the allocated blocks since their minimum after the last full collection.
+# Memory has grown if the allocated blocks exceed their minimum since the last full collection by this factor.
 GROWTH: Final = 1.25
 # Collections of the middle generation between two full ones. Few blocks can hold large buffers, so a full
 # collection comes in the end even without growth.
@@ -30,7 +30,7 @@ _FULL: Final = 2
 def loading_code() -> Iterator[None]:
     """Import modules without full garbage collections, and exempt their objects from later ones.
 
-    These would find hardly any garbage, and take a sixth of the time.
+    Full collections during the imports would find hardly any garbage, and take a sixth of the time.
     """
     thresholds = gc.get_threshold()
     gc.set_threshold(*thresholds[:2], _NEVER)
@@ -46,6 +46,8 @@ def freeze_heap() -> None:
     """Exempt all existing objects from garbage collection. Call it when a server starts.
 
     Otherwise each full collection visits the objects of all modules, which takes about 100 ms.
+
+    This also installs `FullCollections`.
     """
     gc.collect()
     gc.freeze()

@@ -241,8 +241,8 @@ class Source:
     ) -> SourceNotifications:
         """Return the feature's stored notifications that are still new and that the user may still see.
 
-        It can add others that follow from the feature's own data. The result is kept in a `RowCache`,
-        whose rules apply.
+        It can add others that follow from the feature's own data. Their kinds must not be `is_mailed`,
+        because only stored ones cause a mail. The result is kept in a `RowCache`, whose rules apply.
         """
         return SourceNotifications(stored, len(stored))
 

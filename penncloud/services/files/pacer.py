@@ -17,8 +17,9 @@ from penncloud.services.base.follower import Follower
 
 # The least time for each client. Apps react after a while, so the load cannot be the only brake.
 NOTIFICATION_PAUSE_S: Final = 0.006
-# A pause lasts until the process has been idle for this share of it, but no longer than `MAX_PAUSE_S`.
+# A pause lasts until the process has been idle for this fraction of it.
 IDLE_SHARE: Final = 0.25
+# The most time for each client to which a busy process extends a pause.
 MAX_PAUSE_S: Final = 0.05
 _PRECISION_S: Final = 0.001  # of timers
 # The clients of all workers read from the same store, which can keep up with this many at full pace.
@@ -40,7 +41,7 @@ class Pacer:
     def __init__(self, environment: Environment) -> None:
         self._environment = environment
         self._pause_s = NOTIFICATION_PAUSE_S * max(1, environment.workers / _WORKERS_AT_FULL_PACE)
-        # By owner. Both are in the order of their turns.
+        # The recipients by the owner of the changed files. Both dicts are in the order of the turns.
         self._waiting: dict[str, dict[Recipient, None]] = {}
         self._is_running = False
 
