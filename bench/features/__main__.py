@@ -101,7 +101,9 @@ def main(words: Sequence[str]) -> int:
     ranked = report.worst(results)
     marked = [each for each in ranked if each.is_marked]
     names = {each.name for each in marked}
-    print(f"\n{len(names)} of {len(results)} rows grow too fast. The worst growth:\n")
+    lesser = names - {each.name for each in marked if each.mark == "!"}
+    print(f"\n{len(names)} of {len(results)} rows grow too fast, {len(lesser)} only in stamps.")
+    print("The worst growth:\n")
     report.print_growth(ranked[: len(marked) + arguments.top])
     print("\nThe slowest rows at the usual size:\n")
     report.print_slowest(results, arguments.top)

@@ -28,6 +28,7 @@ class Cost:
     cells: int
     writes: int
     output: int
+    stamps: int = 0
     # Only for `--show`.
     requests: Sequence[str] = ()
     calls: Counter[str] = field(factory=Counter)
@@ -35,13 +36,14 @@ class Cost:
 
 def cost_of(work: Callable[[], int], table: MeteredTable, *, is_detailed: bool = False) -> Cost:
     table.requests.clear()
-    table.cells_read = 0
+    table.cells_read = table.stamps_read = 0
     with cProfile.Profile(builtins=False) if is_detailed else nullcontext() as profile:
         start_s = time.thread_time()
         output = work()
         ms = 1000 * (time.thread_time() - start_s)
     writes = sum(each.kind == "mutate" for each in table.requests)
-    cost = Cost(ms, len(table.requests) - writes, table.cells_read, writes, output)
+    reads = len(table.requests) - writes
+    cost = Cost(ms, reads, table.cells_read, writes, output, table.stamps_read)
     if profile is None:
         return cost
     return evolve(cost, requests=list(map(_describe, table.requests)), calls=_calls(profile))

@@ -18,6 +18,7 @@ class MeteredTable(MemoryTable):
         self.originals: dict[bytes, Any] = {}  # Only the table of rights compares rows.
         self.requests = self.record((*READS, *WRITES))
         self.cells_read = 0
+        self.stamps_read = 0
         # Row, column, and the version and value that the cell had before.
         self.written: list[tuple[bytes, bytes, tuple[int, bytes] | None]] = []
         self._earlier_versions: dict[bytes, int] = {}
@@ -30,9 +31,8 @@ class MeteredTable(MemoryTable):
             self.cells_read += len(answer.cells)
 
     async def row_stamps(self, rows: Sequence[bytes], **_: Any) -> list[int]:
-        """A stamp counts as a cell."""
         self.requests.append(Request("stamps", b" ".join(rows)))
-        self.cells_read += len(rows)
+        self.stamps_read += len(rows)
         return [1 + self.versions.get(row, 0) for row in rows]  # 0 would mean "unknown".
 
     def _next_version(self, row: bytes) -> int:

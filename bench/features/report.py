@@ -14,8 +14,8 @@ from bench.features.sizes import USUAL
 ALLOWED = 1.5
 _NOISE = 1.25  # Work that follows its output is not marked for a slow moment.
 # Smaller differences are noise, or the odd further segment of an index.
-_FLOORS = {"ms": NOISE_MS, "reads": 4, "cells": 60, "writes": 4}
-_HEADINGS = "ms", "reads", "cells", "writes", "output"
+_FLOORS = {"ms": NOISE_MS, "reads": 4, "cells": 60, "stamps": 60, "writes": 4}
+_HEADINGS = "ms", "reads", "cells", "stamps", "writes", "output"
 _SHOWN_CALLS = 25
 
 
@@ -46,10 +46,20 @@ class Growth:
     def is_marked(self) -> bool:
         return self.factor > max(ALLOWED, _NOISE * self._factor("output"))
 
+    def _is_marked_only_for(self, *units: str) -> bool:
+        return self.is_marked and max(map(self._factor, _FLOORS.keys() - units)) <= ALLOWED
+
     @property
     def is_doubtful(self) -> bool:
         """Whether it is marked although no count has grown. A busy machine can cause that."""
-        return self.is_marked and max(map(self._factor, _FLOORS.keys() - {"ms"})) <= ALLOWED
+        return self._is_marked_only_for("ms")
+
+    @property
+    def mark(self) -> str:
+        """A lesser mark if only the stamps grow. Each of them confirms a right, and takes microseconds."""
+        if self._is_marked_only_for("stamps"):
+            return "s"
+        return "!" if self.is_marked else ""
 
     @property
     def rank(self) -> tuple[bool, float]:
@@ -76,8 +86,7 @@ def print_growth(ranked: Sequence[Growth]) -> None:
     _print_head("", "growth", "dimension", "state", *_HEADINGS, "row")
     for each in ranked:
         pairs = map(" → ".join, zip(_numbers(each.usual), _numbers(each.large), strict=True))
-        mark = "!" * each.is_marked
-        _print_row(mark, f"{each.factor:.1f}", each.dimension, each.state, *pairs, each.name)
+        _print_row(each.mark, f"{each.factor:.1f}", each.dimension, each.state, *pairs, each.name)
 
 
 def print_slowest(results: Sequence[Result], count: int) -> None:

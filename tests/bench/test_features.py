@@ -63,6 +63,14 @@ class MarkTests(SynchronousTestCase):
             self.assertTrue(self.is_marked(**large), large)
         self.assertFalse(self.is_marked(ms=5.9, reads=8, cells=149))
 
+    def test_growth_of_only_the_stamps_has_a_lesser_mark(self):
+        def mark(**large):
+            return report.Growth("row", "groups", REPEATED, COST, evolve(COST, **large)).mark
+
+        self.assertEqual(
+            [mark(stamps=59), mark(stamps=100), mark(stamps=100, ms=7)], ["", "s", "!"]
+        )
+
     def test_cost_may_follow_the_output(self):
         self.assertFalse(self.is_marked(ms=20, cells=1000, output=5000))
         self.assertTrue(self.is_marked(ms=40, cells=1000, output=5000))
