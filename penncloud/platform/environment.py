@@ -60,6 +60,10 @@ class RunInThread(Protocol):
     def __call__(self, f: Callable[..., _T], *args: Any, **kwargs: Any) -> Awaitable[_T]: ...
 
 
+def _never_busy() -> float:
+    return 0.0
+
+
 async def _continue() -> None:
     """Return at once instead of yielding, for a process that serves no other requests."""
 
@@ -80,7 +84,7 @@ class Environment:
     # Lets other requests run first. Loops use it through `scheduling.long_work`.
     give_way: Callable[[], Awaitable[None]] = _continue
     # Returns for how long the reactor has been busy in all. Work that has given way does not count.
-    busy_s: Callable[[], float] = float
+    busy_s: Callable[[], float] = _never_busy
     # The other servers of this process, if it has several.
     local_servers: LocalServers | None = None
     # In a worker: what it shares with the other workers of its frontend.

@@ -52,17 +52,23 @@ class Pacer:
             Deferred.fromCoroutine(self._run())
 
     async def _run(self) -> None:
-        while self._waiting:
-            owner = next(iter(self._waiting))
-            recipients = self._waiting.pop(owner)
-            recipient = next(iter(recipients))
-            del recipients[recipient]
-            if recipients:
-                self._waiting[owner] = recipients
-            if clients := len(recipient.listeners):
-                recipient.follower.read_soon()
-                await self._pause(clients)
-        self._is_running = False
+        try:
+            while self._waiting:
+                recipient = self._take_next()
+                if clients := len(recipient.listeners):
+                    recipient.follower.read_soon()
+                    await self._pause(clients)
+        finally:
+            self._is_running = False
+
+    def _take_next(self) -> Recipient:
+        owner = next(iter(self._waiting))
+        recipients = self._waiting.pop(owner)
+        recipient = next(iter(recipients))
+        del recipients[recipient]
+        if recipients:
+            self._waiting[owner] = recipients
+        return recipient
 
     async def _pause(self, clients: int) -> None:
         clock, busy_s = self._environment.reactor, self._environment.busy_s
