@@ -149,6 +149,8 @@ class Delegation:
             url=f"/mail/@{self._common.renamed.username(owner)}",
             actor=owner,
         )
+        # That of an earlier delegation was only hidden, and would be shown again.
+        await self._common.notifications.withdraw(delegate.user, teamwork_key(owner, "delegated"))
         await self._common.notifications.add(delegate.user, notification)
 
     # -- the end of access -------------------------------------------------------------------------

@@ -70,6 +70,7 @@ class _DelegatePages(Pages):
             older=older,
             kept_days=KEEP_ACTIONS_DAYS,
             withheld=withheld[:_PER_PAGE],
+            is_searching=not all(each.is_ready for each in delegates),
             has_more_withheld=len(withheld) > _PER_PAGE,
             people=await self._cloud.people.get_many(names),
             folders_by_id={each.folder.id: each.folder for each in folders},

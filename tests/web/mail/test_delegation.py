@@ -38,6 +38,15 @@ class GrantTests(DelegationCase):
         self.assertEqual(self.ken.ask("GET /mail/@ann").status, 404)
         self.assertEqual(self.ann.ask("GET /mail/@bob").status, 404)
 
+    def test_the_notification_of_an_ended_delegation_does_not_return(self):
+        self.grant()
+        self.revoke()
+        later = self.cloud.environment.now() + 2
+        self.servers.advance_until(lambda: self.cloud.environment.now() > later)
+        self.grant()
+        told = self.notifications(self.bob).count("You can read and answer the mail of ann")
+        self.assertEqual(told, 1)
+
     def test_bad_input_is_explained(self):
         for user, day, problem in (
             ("ann", "2023-11-20", "your own delegate"),
@@ -237,10 +246,13 @@ class PrivateMailTests(DelegationCase):
         self.send_link()
         self.assert_withheld(2)
 
-    def test_access_to_a_large_mailbox_begins_after_the_job(self):
+    def fill_mailbox(self):
         self.send_link()
         for _ in range(MAX_SEARCHED_AT_ONCE):
             self.ann.do("IMAP APPEND Junk {14+}\r\nSubject: a\r\n\r\n")
+
+    def test_access_to_a_large_mailbox_begins_after_the_job(self):
+        self.fill_mailbox()
         body_reads = count_reads(self.servers.table, b"message/")
         self.grant()
         self.assertLess(body_reads["requests"], 10)
@@ -248,6 +260,15 @@ class PrivateMailTests(DelegationCase):
         self.world.settle()
         self.assert_withheld(1)
         self.assertIn("You can read and answer the mail of ann", self.notifications(self.bob))
+
+    def test_the_page_says_that_the_access_has_not_begun(self):
+        self.fill_mailbox()
+        self.grant()
+        page = self.ann.get("/mail/delegates")
+        self.assertIn("The access begins in a moment", page)
+        self.assertNotIn("There is no such mail", page)
+        self.world.settle()
+        self.assertNotIn("The access begins in a moment", self.ann.get("/mail/delegates"))
 
     def test_a_real_reset_that_a_colleague_forwards(self):
         self.ann.do("POST /account/recovery", address="ken@penncloud", password=PASSWORD)
