@@ -190,6 +190,7 @@ class World:
             if user in ADMINS:
                 self.send(ADMIN, f"POST /admin/users/{user}/promote")
             self._logins[user] = log_in(self.servers, user, _scopes(user))
+        self.send(DEMOTED, "GET /mail")  # The first read creates the mailbox.
         for user in sorted(USERS):
             self._add_tokens(user)
         for user in _HOLDERS:

@@ -27,6 +27,7 @@ from penncloud.services.base.notifications import (
 from penncloud.services.common import Common
 from penncloud.services.formats.addresses import parse_address_list
 from penncloud.services.identity.profiles import Person
+from penncloud.services.identity.rows import is_guest
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS, Entry
 from penncloud.services.mail.mailbox.folders import INBOX
 from penncloud.services.mail.mailbox.mailbox import MailboxMessage
@@ -80,10 +81,14 @@ class MailNotifications(Source):
         )
 
     async def follow_push(self, user: str, *, has_push: bool) -> None:
+        if is_guest(user):
+            return
         with suppress(MailboxClosed):
             await self._shared.follow_push(user, has_push=has_push)
 
     async def _mailboxes(self, user: str) -> list[ListedMailbox]:
+        if is_guest(user):
+            return []  # Reading a mailbox would create it.
         with suppress(MailboxClosed):
             return await self._shared.all(user, only_inbox=True)
         return []
