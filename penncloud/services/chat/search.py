@@ -247,13 +247,8 @@ class ChatSearch:
                 names.update([name] if name in people else people or [name])
         return names
 
-    async def _named(self) -> Mapping[str, str]:
-        """Return the ids of the channels by name. The names give no access."""
-        [named] = await self._common.reads.map(self._read_names, [MAX_CHANNELS])
-        return named
-
-    async def _read_names(self, limit: int) -> Mapping[str, str]:
-        named = await DIRECTORY.open(self._table).take(BY_NAME, limit)
+    async def _named(self) -> dict[str, str]:
+        named = await DIRECTORY.open(self._table).take(BY_NAME, MAX_CHANNELS)
         return {GENERAL_NAME: GENERAL_ID} | dict(zip(named.keys(), named.values(), strict=True))
 
     async def _searched(

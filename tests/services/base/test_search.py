@@ -293,8 +293,8 @@ class MessageTests(SearchCase):
             return self.table.cost["requests"]
 
         few = requests(["a"])
-        # The second search also validates what the first one has read, with three requests.
-        self.assertEqual(requests([f"c{n}" for n in range(10)]) - few, 40 + 3)
+        # The second search also validates what the first one has read, with two requests.
+        self.assertEqual(requests([f"c{n}" for n in range(10)]) - few, 40 + 2)
         requests([])
         self.assertLess(requests([]) - few, 20)
 
