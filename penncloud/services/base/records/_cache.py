@@ -295,6 +295,6 @@ def _fingerprint(cell: Cell | None) -> tuple[int, int]:
 
 
 def _text_bytes(value: object) -> int:
-    if isinstance(value, tuple):
+    if isinstance(value, tuple | frozenset):
         return sum(map(_text_bytes, value))
     return value.__sizeof__()
