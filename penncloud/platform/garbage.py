@@ -18,8 +18,8 @@ from typing import Final
 _NEVER: Final = 2**31 - 1
 # Memory has grown if the allocated blocks exceed their minimum since the last full collection by this factor.
 GROWTH: Final = 1.25
-# Collections of the middle generation between two full ones. Few blocks can hold large buffers, so a full
-# collection comes in the end even without growth.
+# The number of middle-generation collections between two full ones, with and without growth. The maximum
+# exists because garbage with large buffers adds only a few blocks.
 MIN_MIDDLE_COLLECTIONS: Final = 100
 MAX_MIDDLE_COLLECTIONS: Final = 2000
 _MIDDLE: Final = 1

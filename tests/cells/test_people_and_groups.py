@@ -1,4 +1,4 @@
-"""What the administration of accounts and groups reads at two sizes, and that long scans yield."""
+"""Counts the reads of account and group administration at two sizes, and checks that long scans yield."""
 
 from twisted.trial.unittest import SynchronousTestCase
 

@@ -155,8 +155,7 @@ class IdleQueue:
     def __init__(self, reactor: Any) -> None:
         self._reactor = reactor
         self._waiting: deque[Deferred[None]] = deque()
-        # Since when other work has had the reactor. None: no call of `_turn` is due.
-        self._since_s: float | None = None
+        self._is_turn_scheduled = False
         # The total time of the slices that ran because the reactor was idle.
         self._spare_s = 0.0
 
@@ -168,12 +167,12 @@ class IdleQueue:
         """Fire when the reactor is idle, or has been busy for MAX_WAIT_S."""
         resumed: Deferred[None] = Deferred()
         self._waiting.append(resumed)
-        if self._since_s is None:
+        if not self._is_turn_scheduled:
             self._schedule(self._reactor.seconds())
         return resumed
 
     def _schedule(self, since_s: float) -> None:
-        self._since_s = since_s
+        self._is_turn_scheduled = True
         self._reactor.callLater(0, self._turn, since_s)
 
     def _turn(self, since_s: float) -> None:
@@ -193,6 +192,6 @@ class IdleQueue:
                 break
         if is_idle:
             self._spare_s += seconds() - now_s
-        self._since_s = None
+        self._is_turn_scheduled = False
         if self._waiting:
             self._schedule(seconds())

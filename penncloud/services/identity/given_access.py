@@ -82,7 +82,7 @@ _Place = tuple[GivenSource, str]
 
 @frozen
 class _Summary:
-    """Who has made the shares and links of a place, and whether some of them are paused."""
+    """The makers of one owner's shares and links in one feature, and whether any of these is paused."""
 
     makers: frozenset[str]
     has_paused: bool
@@ -166,7 +166,7 @@ class GivenAccess:
     async def _select(
         self, places: Sequence[_Place], is_wanted: Callable[[_Summary], bool]
     ) -> list[_Place]:
-        """Return the places whose summary passes a test, and those that cannot be read."""
+        """Filter the places by their `_Summary`. Keep unreadable places, so that nothing is missed."""
         found: list[_Place] = []
         async for some in paced(self._environment, chunks(places, _SUMMARIES_AT_ONCE)):
             summaries = await self._reads.map(_read_summary, some)

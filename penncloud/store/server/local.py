@@ -56,7 +56,7 @@ _WIRE_TYPES: Final = frozenset((bytes, int, type(None)))
 
 @define
 class _Allowance:
-    """What a request can still read in this turn without waiting for the next one."""
+    """The deadline and the remaining number of a request's immediate reads in this reactor turn."""
 
     ends_at: float
     reads: int = TURN_READS

@@ -191,7 +191,7 @@ class ReadOnlyRow:
         )
 
     async def load_around(self, span: Span[Any, Any], gap: Span[Any, Any]) -> Loaded:
-        """Like `load_all`, but the cells of `gap`, which lies within the span, may be left out."""
+        """Read a span like `load_all`, but skip its part `gap` unless the rest needs several pages."""
         parts = span.to_start_of(gap), span.from_end_of(gap)
         loaded = await self.load((), [each.first(PAGE_CELLS) for each in parts])
         pages = [loaded.page(each) for each in parts]
