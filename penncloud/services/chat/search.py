@@ -16,6 +16,7 @@ from attrs import define, field, frozen
 from penncloud.platform.i18n import Listed, message_of, reader_locale, tr
 from penncloud.platform.scheduling.long_work import paced
 from penncloud.services.base.concurrency import both, gather_limited, retry_on_conflict
+from penncloud.services.base.records import CachedReads
 from penncloud.services.base.rights import Read
 from penncloud.services.base.search_results import Found, Result, ResultKind
 from penncloud.services.base.text_index.dates import DATE_FILTERS, BadDate, filtered_period
@@ -157,7 +158,8 @@ class ChatSearch:
         words = [part for each in query.words for part in fold(each).lstrip("#").split()]
         if query.filters or not words:
             return Found()
-        ids = await self._named()
+        reads = self._common.reads
+        [ids] = await reads.map(_read_channel_ids, [reads])
         names = [x for x in ids if all(word in fold(x) for word in words) and not query.excludes(x)]
         results: list[Result] = []
         for name in sorted(names, key=len):
@@ -247,10 +249,6 @@ class ChatSearch:
                 names.update([name] if name in people else people or [name])
         return names
 
-    async def _named(self) -> dict[str, str]:
-        named = await DIRECTORY.open(self._table).take(BY_NAME, MAX_CHANNELS)
-        return {GENERAL_NAME: GENERAL_ID} | dict(zip(named.keys(), named.values(), strict=True))
-
     async def _searched(
         self, user: str, filters: Mapping[str, Sequence[str]]
     ) -> tuple[dict[str, Access[Read]], str]:
@@ -258,7 +256,9 @@ class ChatSearch:
         if "in" in filters:
             channels, note = await self._chosen(user, filters["in"]), ""
         else:
-            named, entries = await both(self._named(), self._lists.entries(user))
+            named, entries = await both(
+                _read_channel_ids(self._common.reads), self._lists.entries(user)
+            )
             channels = await self._lists.readable(user, {*named.values(), *entries})
             note = _TOO_MANY if len(named) > MAX_CHANNELS else ""
         left_out = {x.channel.id for x in await self._chosen(user, filters.get("-in", ()))}
@@ -391,3 +391,9 @@ def _result(
         place=Listed.of((place, tr("Thread")), " · ") if message.thread else place,
         time=message.sent,
     )
+
+
+async def _read_channel_ids(reads: CachedReads) -> dict[str, str]:
+    """Return the ids of the channels by name. The names give no access."""
+    named = await DIRECTORY.open(reads.table).take(BY_NAME, MAX_CHANNELS)
+    return {GENERAL_NAME: GENERAL_ID} | dict(zip(named.keys(), named.values(), strict=True))
