@@ -20,8 +20,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from penncloud.cli._default_cloud import DefaultData
+from penncloud.cli._privacy import is_private_setup
 from penncloud.cli._progress import Progress
-from penncloud.cli.backups._privacy import is_private_setup
 from penncloud.cli.backups._restore_checkpoints import Checkpoints
 from penncloud.cli.running.up import mail_domain
 from penncloud.deploy.data_directory import cloud_configuration as shared

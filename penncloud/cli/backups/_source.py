@@ -11,8 +11,8 @@ from pathlib import Path
 
 from penncloud.cli._backup_target import get_host
 from penncloud.cli._cluster import get_cluster, get_directory
+from penncloud.cli._privacy import is_private_host
 from penncloud.cli._progress import Progress
-from penncloud.cli.backups._privacy import is_private_host
 from penncloud.deploy.data_directory.saved_setup import SavedSetup
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError

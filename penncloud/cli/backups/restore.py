@@ -27,9 +27,9 @@ from penncloud.cli._cluster import (
 from penncloud.cli._command import DONE, FAILED, actor, add_command
 from penncloud.cli._connector import connector_of
 from penncloud.cli._preview import add_dry_run_option, print_preview
+from penncloud.cli._privacy import is_private_host, was_private
 from penncloud.cli._progress import Progress
 from penncloud.cli.backups import _restore_new
-from penncloud.cli.backups._privacy import is_private_host, was_private
 from penncloud.cli.backups._restore_access import restore_access
 from penncloud.cli.backups._restore_check import BackupCheck
 from penncloud.cli.backups._restore_checkpoints import Checkpoints

@@ -16,10 +16,10 @@ from penncloud.cli.running._upgrade_machine import (
     with_environment,
 )
 from penncloud.cli.running.legacy import (
-    STEPS_BEFORE,
     as_if_converted,
     checked_conversion,
     steps_after,
+    steps_before,
 )
 from penncloud.deploy.upgrade import advice, conditions
 from penncloud.deploy.upgrade.observer import Observer
@@ -88,14 +88,16 @@ async def _print_own_steps(observer: Observer) -> None:
         if must_finalize:
             steps.append("Finalize the last upgrade with `penncloud upgrade --finalize`.")
         steps += await _backup_steps(common)
-        if is_from_previous:
-            steps += STEPS_BEFORE
-        steps += _restart_steps(observer, view, left)
-        steps.append("Run `penncloud doctor`.")
     else:
         report(f"All machines run {own.version}.")
+    # Also after the upgrade, because the administrator may not have asked before it.
     if is_from_previous:
-        steps += await steps_after(common)
+        steps += await steps_before(observer)
+    if left:
+        steps += _restart_steps(observer, view, left)
+        steps.append("Run `penncloud doctor`.")
+    if is_from_previous:
+        steps += await steps_after(observer)
         deadline = None if left else await common.migrations.deadline()
         when = f"on {time_text(deadline)}" if deadline else "after a week"
         steps.append(

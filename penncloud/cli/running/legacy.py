@@ -9,37 +9,96 @@ from collections.abc import Iterator
 from contextlib import chdir, contextmanager, suppress
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Any
 
 from penncloud.cli._default_cloud import choose_cloud, installed_clouds
+from penncloud.cli._privacy import is_private_host
 from penncloud.cli.running._upgrade_machine import connected, with_environment
+from penncloud.deploy.agents.backup_host import BackupHost
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.data_directory.legacy import Conversion, plan_conversion
 from penncloud.deploy.upgrade.conditions import release_problem
 from penncloud.deploy.upgrade.installations import first_installation
+from penncloud.deploy.upgrade.observer import Observer
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.releases import build_of
+from penncloud.services.applications.clients import Clients
 from penncloud.services.backups.plan.plans import BackupPlans
+from penncloud.services.base.jobs.migrator import all_owners
+from penncloud.services.base.records import RowKind, Span
 from penncloud.services.common import Common
-
-STEPS_BEFORE: Final = (
-    "Unsafe defaults are changed. Follow the steps in CHANGELOG.md#upgrade-steps: some scripts need new"
-    " options, above all one that makes unencrypted backups to a bucket.",
-    "List your own devices in `smtp.trusted_networks`, and this machine as 127.0.0.1. Other mail from"
-    " private addresses is now checked for forged senders.",
-)
+from penncloud.services.files.tree.cells import VERSIONS
+from penncloud.services.files.tree.rows import FILE_ROWS
+from penncloud.services.identity.rows import next_owners
+from penncloud.services.ldap.rows import LDAP_ROW, SETUP
+from penncloud.services.mail.lists.rows import LIST_ROWS, SUBSCRIBERS
 
 
-async def steps_after(common: Common) -> list[str]:
-    """Return what the administrator of this cloud has to do after the upgrade."""
-    plan, _ = await BackupPlans(common).read()
-    if plan is None:
-        return []
-    return [
-        "Delete the earlier backups, or run `penncloud backup-plan set TARGET --adopt`. The plan prunes"
-        " only those that it has made."
+async def steps_before(observer: Observer) -> list[str]:
+    """Return what the administrator of this cloud has to do before the upgrade."""
+    common = observer.common
+    steps = [
+        "Unsafe defaults are changed. Follow the steps in CHANGELOG.md#upgrade-steps: some scripts need"
+        " new options, above all one that makes unencrypted backups to a bucket."
     ]
+    if _is_reachable(observer):
+        steps += [
+            "If other machines use http://, change apps, scripts and `lb_url` to https://. List a proxy"
+            " that connects without TLS in `lb.trusted_proxies`.",
+            "If `admin` has its initial or a very common password, or people use the demo's accounts,"
+            " run `penncloud user passwd NAME`. Otherwise they cannot log in.",
+            "List your own devices in `smtp.trusted_networks`, and this machine as 127.0.0.1. Other mail"
+            " from private addresses is now checked for forged senders.",
+        ]
+    if await LDAP_ROW.open(common.table).get(SETUP):
+        steps.append(
+            "Tell LDAP users that a new password in the directory ends their app passwords, forwarding"
+            " and other mail accounts."
+        )
+    if await Clients(common).all():
+        steps.append("Move applications that have the cloud's host name to names of their own.")
+    return steps
+
+
+async def steps_after(observer: Observer) -> list[str]:
+    """Return what the administrator of this cloud has to do between the upgrade and its finalization."""
+    common = observer.common
+    steps = []
+    if _is_reachable(observer):
+        steps.append("If everybody may sign up, run `penncloud settings --sign-up open`.")
+    plan, _ = await BackupPlans(common).read()
+    if plan is not None:
+        steps.append(
+            "Delete the earlier backups, or run `penncloud backup-plan set TARGET --adopt`. The plan"
+            " prunes only those that it has made."
+        )
+    if await Clients(common).all():
+        steps.append(
+            'With oidc_allow = ["*"], applications for all users no longer admit those who have created'
+            " their own account. To admit them, run `penncloud app set NAME --provider-users`."
+        )
+    if await _any_owner_has(common, LIST_ROWS, SUBSCRIBERS):
+        steps.append(
+            "If you have imported subscribers from a table that marks who has opted out, import it again."
+        )
+    if await _any_owner_has(common, FILE_ROWS, VERSIONS):
+        steps.append(
+            "Tell your users to download the old file versions that they need. After the finalization,"
+            " those older than 90 days are thinned out, and most of those older than a year are deleted."
+        )
+    return steps
+
+
+def _is_reachable(observer: Observer) -> bool:
+    return not is_private_host(BackupHost(observer.common.cluster, observer.layout))
+
+
+async def _any_owner_has(common: Common, rows: RowKind, span: Span[Any, Any]) -> bool:
+    async for owner in all_owners(partial(next_owners, common.table)):
+        if await rows.open(common.table, owner).has_any(span):
+            return True
+    return False
 
 
 def checked_conversion(arguments: argparse.Namespace) -> Conversion:

@@ -15,9 +15,18 @@ from penncloud.deploy.data_directory.layout import Layout
 from penncloud.platform import container
 from penncloud.platform.releases import BUILD_FILE
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR, DATA_VERSION
+from penncloud.services.applications.clients import Clients
+from penncloud.services.applications.settings import ClientSettings
 from penncloud.services.backups.plan.state import Made
+from penncloud.services.base.blobs import BlobRef
 from penncloud.services.base.migrations import DataVersion
 from penncloud.services.cloud import Cloud
+from penncloud.services.files.tree.cells import VERSIONS
+from penncloud.services.files.tree.entries import FileVersion
+from penncloud.services.files.tree.rows import FILE_ROWS
+from penncloud.services.ldap.rows import LDAP_ROW, SETUP
+from penncloud.services.ldap.settings import Settings, Setup
+from penncloud.services.mail.lists.rows import LIST_ROWS, SUBSCRIBERS, Subscriber
 from tests.deploy.upgrade.wheels import make_wheel, write
 from tests.harness.memory_connector import MemoryConnector
 from tests.store.coordinator.views import THREE, view
@@ -80,6 +89,46 @@ class CommandTests(SynchronousTestCase):
         self.assertIn("trusted_networks", self.upgrade("--dry-run"))
         self.start(servers=COMPATIBILITY_FLOOR, data=DATA_VERSION)
         self.assertNotIn("trusted_networks", self.upgrade("--dry-run"))
+
+    def test_an_upgraded_cloud_still_gets_the_steps_that_it_may_have_skipped(self):
+        self.start()
+        self.assertRegex(self.upgrade("--dry-run"), "(?s)All machines run.*CHANGELOG.*https://")
+
+    def test_only_a_cloud_that_others_can_reach_gets_the_steps_about_access(self):
+        self.start(servers=COMPATIBILITY_FLOOR)
+        for host, is_listed in (("127.0.0.1", False), ("192.0.2.1", True)):
+            write(self.data / "etc/agent-1.toml", f'[agent]\nhost = "{host}"')
+            output = self.upgrade("--dry-run")
+            for word in ("https://", "user passwd", "trusted_networks", "--sign-up open"):
+                self.assertEqual(word in output, is_listed, word)
+
+    def test_the_steps_about_a_feature_are_listed_if_it_has_data(self):
+        self.start(servers=COMPATIBILITY_FLOOR)
+        self.successResultOf(self.cloud.groups.create("choir"))
+        for words, store in (
+            ("app passwords", self.connect_directory),
+            ("--provider-users", self.add_application),
+            ("opted out", self.add_subscriber),
+            ("old file versions", self.add_version),
+        ):
+            self.assertNotIn(words, self.upgrade("--dry-run"))
+            self.successResultOf(store())
+            self.assertIn(words, self.upgrade("--dry-run"))
+
+    def connect_directory(self):
+        return LDAP_ROW.open(self.table).put(SETUP, Setup(Settings("ldaps://dc.test")))
+
+    def add_application(self):
+        settings = ClientSettings("Wiki", ("https://wiki.test/back",))
+        return Clients(self.cloud).add("admin", settings, ["choir"])
+
+    def add_subscriber(self):
+        row, address = LIST_ROWS.open(self.table, "choir"), "kim@example.com"
+        return row.put(SUBSCRIBERS[address], Subscriber(address))
+
+    def add_version(self):
+        row = FILE_ROWS.open(self.table, "choir")
+        return row.put(VERSIONS["file", 1], FileVersion(0, 0, 0, BlobRef("blob", 0, 1)))
 
     def test_a_dry_run_begins_with_the_finalization_of_the_last_upgrade(self):
         self.start(servers=COMPATIBILITY_FLOOR, data=COMPATIBILITY_FLOOR - 1)

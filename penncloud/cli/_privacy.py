@@ -1,4 +1,4 @@
-"""Decides whether the original and the restored cloud are private, see `platform.exposure`."""
+"""Decides from its setup whether a cloud, or that of a backup, is private. See `platform.exposure`."""
 
 from __future__ import annotations
 
