@@ -6,9 +6,12 @@ import re
 import zipfile
 from collections.abc import Mapping
 from pathlib import Path
+from typing import Final
 
 from penncloud.platform.errors import ConfigurationError
 from scripts.ec2.ssh import Connection
+
+_INSTALLED: Final = "/opt/penncloud/bin/python"
 
 
 def choose(connection: Connection, addresses: Mapping[str, str], wheel: Path) -> dict[str, str]:
@@ -41,9 +44,20 @@ def _required_version(wheel: Path) -> str:
 
 
 def _search_command(version: str) -> str:
-    """Return a shell command that prints the first suitable Python, preferably that of the installation."""
-    check = f"import ensurepip, sys; sys.exit(sys.version_info < ({version.replace('.', ', ')}))"
-    return (
-        f"for python in /opt/penncloud/bin/python python{version} python3; do"
-        f" if $python -Ic '{check}' 2>/dev/null; then echo $python; break; fi; done"
+    """Return a shell command that prints the first suitable Python, or nothing.
+
+    The wheel's own version comes first, because an earlier release may not run on a later Python. Within a
+    version, the Python of the installation comes first, because its environment is in use.
+    """
+    wanted = f"({version.replace('.', ', ')})"
+    candidates = (
+        (_INSTALLED, "=="),
+        (f"python{version}", ">="),
+        (_INSTALLED, ">="),
+        ("python3", ">="),
     )
+    attempts = []
+    for python, relation in candidates:
+        check = f"import ensurepip, sys; assert sys.version_info[:2] {relation} {wanted}"
+        attempts.append(f"if {python} -Ic '{check}' 2>/dev/null; then echo {python}; exit; fi")
+    return "; ".join(attempts)

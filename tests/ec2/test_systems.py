@@ -46,6 +46,12 @@ class InterpreterTests(SynchronousTestCase):
         for first, expected in enumerate(programs):
             self.assertEqual(self.choose(minor, *programs[first:]), expected)
 
+    def test_a_rollback_returns_to_the_python_of_its_wheel_if_the_machine_has_it(self):
+        minor = sys.version_info.minor - 1
+        own = f"python3.{minor}"
+        self.assertEqual(self.choose(minor, "installed/python", own, "python3"), own)
+        self.assertEqual(self.choose(minor, "installed/python", "python3"), "installed/python")
+
     def test_a_newer_python_suits_and_an_older_one_does_not(self):
         minor = sys.version_info.minor
         self.assertEqual(self.choose(minor - 1, "python3"), "python3")
