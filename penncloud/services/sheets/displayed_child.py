@@ -13,7 +13,14 @@ from penncloud.platform.i18n import reader_locale
 from penncloud.services.previews.office_format_codes import built_in_code
 from penncloud.services.previews.office_numbers import format_number, format_text
 from penncloud.services.sheets.child import perform
-from penncloud.services.sheets.model import SHORT_DATE, SHORT_DATE_TIME, Cell, Content, Workbook
+from penncloud.services.sheets.model import (
+    SHORT_DATE,
+    SHORT_DATE_TIME,
+    Cell,
+    Content,
+    Sheet,
+    Workbook,
+)
 from penncloud.services.sheets.protocol import Request
 
 # The `numFmtId` of the formats that stand for the date of the reader's region.
@@ -24,11 +31,21 @@ def answer(content: bytes) -> bytes:
     result = perform(Request("read", "xlsx", msgspec.Raw(b"[]")), content)
     workbook = msgspec.json.decode(result.data, type=Workbook)
     sheets = [
-        (sheet.name, [[_displayed(each, workbook) for each in row] for row in sheet.cells])
+        (sheet.name, _displayed_rows(sheet, workbook), _hidden_rows(sheet))
         for sheet in workbook.sheets
         if sheet.cells and not sheet.hidden
     ]
     return msgspec.json.encode(sheets)
+
+
+def _displayed_rows(sheet: Sheet, workbook: Workbook) -> list[list[str]]:
+    return [[_displayed(each, workbook) for each in row] for row in sheet.cells]
+
+
+def _hidden_rows(sheet: Sheet) -> list[int]:
+    indexes = range(len(sheet.cells))
+    spans = [each for each in sheet.rows if each.hidden]
+    return [index for span in spans for index in indexes[span.at : span.at + span.count]]
 
 
 def _displayed(content: Content, workbook: Workbook) -> str:

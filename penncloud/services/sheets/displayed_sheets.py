@@ -17,6 +17,7 @@ from penncloud.services.previews.renderer import CannotRender, Renderer
 class DisplayedSheet(NamedTuple):
     name: str
     rows: list[list[str]]
+    hidden_rows: list[int]  # by hand or by a filter
 
 
 async def as_displayed(
@@ -24,7 +25,8 @@ async def as_displayed(
 ) -> TableFile:
     """Return a sheet of an xlsx file in the reader's number formats, and any other file as it is.
 
-    Without a name, it is the first sheet with several email addresses, or else the first sheet.
+    Without a name, it is the first sheet with several email addresses, or else the first sheet. Its hidden
+    rows are empty, because people filter a list to choose who gets a message.
     Raises NotATable, RenderingFailed, QueueFull.
     """
     if not is_workbook(file.data):
@@ -45,7 +47,11 @@ def _chosen_sheet(output: bytes, name: str) -> TableFile:
         raise NotATable(tr("this spreadsheet has no such sheet"))
     sheet = next(filter(_has_addresses, fitting), fitting[0])
     remark = tr("Only the sheet “{name}” is read.", name=sheet.name) if len(fitting) > 1 else ""
-    return TableFile(file_of_rows(sheet.rows), remark=remark)
+    filled = [index for index, row in enumerate(sheet.rows) if any(row)]
+    # The first row can have the headings, which are needed even if they are hidden.
+    left_out = set(sheet.hidden_rows).intersection(filled[1:])
+    rows = [[] if index in left_out else row for index, row in enumerate(sheet.rows)]
+    return TableFile(file_of_rows(rows), remark=remark, hidden_count=len(left_out))
 
 
 def _has_addresses(sheet: DisplayedSheet) -> bool:

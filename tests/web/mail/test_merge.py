@@ -3,7 +3,7 @@
 import re
 
 from penncloud.platform.scheduling.long_bytes import stream_of
-from penncloud.services.sheets.model import SHORT_DATE, SetCells, SetStyle, Style
+from penncloud.services.sheets.model import SHORT_DATE, Resize, SetCells, SetStyle, Style
 from tests.harness.jobs import run_due_jobs
 from tests.services.sheets import workbooks
 from tests.services.word.documents import document, paragraph
@@ -38,6 +38,23 @@ class MergeTests(ApiCase):
     async def subjects(self, user):
         await run_due_jobs(self.cloud.jobs, self.cloud.table, self.cloud.environment)
         return [each.entry.subject async for each in self.cloud.mail.mailbox(user).all("inbox")]
+
+    async def test_a_row_that_the_sheet_hides_gets_no_email(self):
+        rows = [["Email", "Name"], ["admin@penncloud", "Paid"], ["grace@penncloud", "Unpaid"]]
+        cells = [(y, x, value) for y, row in enumerate(rows) for x, value in enumerate(row)]
+        # The second span also hides empty rows, which are not counted.
+        hiding = Resize(1, "rows", 1, 1, hidden=True), Resize(1, "rows", 3, 5, hidden=True)
+        link = await self.upload("dues.xlsx", workbooks.apply(b"", SetCells(1, cells), *hiding))
+        browser = self.frontend.browser()
+        await browser.log_in("ada")
+        await self.draft("Please pay")
+        message = re.search('value="(ada/drafts/.+?)"', (await browser.get("/mail/merges")).text)[1]
+        answer = await browser.post("/mail/merges", {"message": message, "link": link})
+        url = answer.header("location")
+        await browser.post(url, {"action": "test", "nonce": "1"})
+        self.assertEqual(await self.subjects("ada"), ["Thanks, Unpaid"])
+        preview = (await browser.get(url)).text
+        self.assertRegex(preview, "(?s)The table has 1 row.*1 hidden row is left out.*>3</a>")
 
     async def test_a_spreadsheet_is_previewed_as_displayed_tested_and_sent(self):
         browser = self.frontend.browser()

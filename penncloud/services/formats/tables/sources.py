@@ -22,6 +22,7 @@ class TableFile(NamedTuple):
     data: bytes
     codec: str = ""
     remark: str = ""
+    hidden_count: int = 0  # the rows of a sheet that were left out because it hides them
 
 
 def is_workbook(data: bytes) -> bool:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Final
 
 from attrs import frozen
 from msgspec.structs import replace
 
-from penncloud.platform.i18n import Number, tr
+from penncloud.platform.i18n import Number, tr, trn
 from penncloud.services.formats.addresses import (
     Address,
     BadAddress,
@@ -61,7 +61,7 @@ class MergeTable:
         titles = (each.heading[:_MAX_HEADING_CHARS] or each.title for each in table.columns)
         headings = distinct_headings(" ".join(each.split()) for each in titles)
         address = next((each.index for each in table.columns_of(EMAIL)), None)
-        return cls(headings, rows, [*filter(None, [file.remark]), *notes.sentences()], address)
+        return cls(headings, rows, [*_remarks(file), *notes.sentences()], address)
 
     def column(self, name: str) -> int:
         """Return the index of the column that a field names. Raises BadMerge."""
@@ -104,6 +104,13 @@ class MergeTable:
                 rows[index] = replace(row, problems=(*row.problems, "duplicate"))
             seen.add(key)
         return rows
+
+
+def _remarks(file: TableFile) -> Iterator[str]:
+    if file.remark:
+        yield file.remark
+    if count := file.hidden_count:
+        yield trn("{count} hidden row is left out.", "{count} hidden rows are left out.", count)
 
 
 def _checked(
