@@ -12,7 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.i18n import tr, trc
+from penncloud.platform.i18n import tr, translate, trc
 from penncloud.platform.stored import Stored, decode_json
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.rights import Edit, NotAllowed, Read
@@ -83,6 +83,7 @@ class BoardColumns:
                 raise BadCollection(
                     tr("a board can have at most {limit} columns", limit=MAX_COLUMNS)
                 )
+            _check_free(column.name, columns)
             columns.insert(-1, column)
 
         await self._change(view, change)
@@ -97,6 +98,7 @@ class BoardColumns:
             old = position_of(columns, column_id)
             if name is not None:
                 columns[old] = replace(columns[old], name=_checked(name))
+                _check_free(columns[old].name, [each for each in columns if each.id != column_id])
             if position is not None and position != old:
                 if max(old, position) >= len(columns) - 1:
                     raise BadCollection(tr("the column for completed tasks is always the last one"))
@@ -137,3 +139,9 @@ def _checked(name: str) -> str:
             tr("a column needs a name of at most {limit} characters", limit=MAX_NAME_CHARS)
         )
     return name
+
+
+def _check_free(name: str, others: Sequence[BoardColumn]) -> None:
+    """Refuse a name that the user sees on another column, because "Move to" shows only the names."""
+    if any(translate(each.title).casefold() == name.casefold() for each in others):
+        raise BadCollection(tr("this board already has a column “{name}”", name=name))

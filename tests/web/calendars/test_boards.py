@@ -200,6 +200,12 @@ class ColumnTests(BoardCase):
             refusal = await self.ada.refusal(method, f"{BOARD}/columns{path}", body)
             self.assertEqual(refusal, (409, "bad_column"), (method, path))
 
+    async def test_no_two_columns_get_the_same_name(self):
+        await self.ada.call("PATCH", f"{BOARD}/columns/todo", {"name": "TO DO"})
+        for method, path, name in (("POST", "", "done"), ("PATCH", "/doing", "To  do")):
+            refusal = await self.ada.refusal(method, f"{BOARD}/columns{path}", {"name": name})
+            self.assertEqual(refusal, (409, "bad_column"), name)
+
     async def test_columns_are_exported_and_go_to_a_new_owner(self):
         await self.ada.call("PATCH", f"{BOARD}/columns/todo", {"name": "Ideas"})
         pieces = [piece async for piece in self.cloud.exports.zip("ada", actor="admin")]
