@@ -38,7 +38,7 @@ class CurrentUser:
     key, so it never changes.
     epoch: changes with each revocation and each new password.
     sessions: the start times of the requested sessions that have not ended, by session id.
-    is_unvetted: everybody at the identity provider can create an account, and this is such an account.
+    is_unvetted: the account has only passed a rule that admits everybody at the identity provider.
     """
 
     person: Person
@@ -85,11 +85,15 @@ def username_of(name: str) -> str:
 
 
 def _is_unvetted(common: Common, account: Account) -> bool:
-    if not isinstance(common.role, Http) or not admits_everybody(common.role):
+    if account.link is None:
+        return False
+    is_open = isinstance(common.role, Http) and admits_everybody(common.role)
+    # Sessions outlast a change of the rules, so narrower ones count only after a login has passed them.
+    if not is_open and not account.link.is_unvetted:
         return False
     # Only an administrator can give a password to an account that a login at the provider has created.
     is_vetted = account.has_password or account.awaits_first_password or account.is_admin
-    return account.link is not None and not is_vetted
+    return not is_vetted
 
 
 async def find_standing(

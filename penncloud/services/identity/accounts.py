@@ -172,6 +172,7 @@ class ProviderLink(Stored, frozen=True, omit_defaults=True):
     ends: float = 0.0  # see `Account.access_ends`
     former_subject: str = ""
     is_replaceable: bool = False  # the user may link another subject
+    is_unvetted: bool = False  # see `oidc.claims.Identity`
 
 
 class Account(Stored, frozen=True, omit_defaults=True):

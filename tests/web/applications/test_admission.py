@@ -12,6 +12,7 @@ from penncloud.services.applications.feature import ApplicationsFeature
 from penncloud.services.applications.rows import CLIENTS, PROVIDER_ROW
 from penncloud.services.applications.settings import BadApplication
 from penncloud.services.identity.cloud_settings import GUEST_MODES, SignUp
+from penncloud.services.identity.oidc.claims import Rules
 from penncloud.web.core.request import SESSION_COOKIE
 from tests.services.ldap.server import DirectoryCase
 from tests.tiers import second_tier
@@ -156,6 +157,18 @@ class OpenProviderTests(Trials, OidcCase):
         stranger = await self.enter("stranger")
         await self.cloud.groups.add("lab", "stranger")
         self.assertEqual(await self.entered(stranger), {"App 0", "App 1"})
+
+    async def test_narrower_rules_admit_only_those_who_have_passed_them(self):
+        await self.prepare()
+        stranger = await self.enter("stranger")
+        role = self.cloud.role
+        self.patch(self.cloud, "role", replace(role, oidc_allow=["@staff.example"]))
+        self.assertEqual(await self.entered(stranger), set())
+        link = (await self.cloud.accounts.get("stranger")).link
+        claims = {"sub": link.subject, "email": "sam@staff.example", "email_verified": True}
+        person = Rules(link.issuer, self.cloud.role).admit(claims)
+        await self.cloud.oidc_links.log_in(link.issuer, person, 30)
+        self.assertEqual(await self.entered(stranger), {"App 2", "App 3"})
 
     async def test_the_way_in_as_a_guest_is_reported(self):
         await self.prepare()

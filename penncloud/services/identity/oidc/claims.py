@@ -42,6 +42,8 @@ class Identity(msgspec.Struct, frozen=True):
     address: str = ""
     # The provider vouches that the person gets the mail of `address` today.
     has_proven_address: bool = False
+    # The rules of this login have admitted everybody at the provider.
+    is_unvetted: bool = False
 
 
 def is_microsoft(issuer: str) -> bool:
@@ -116,6 +118,7 @@ class Rules:
             groups={ours: bool(theirs & (groups or set())) for ours, theirs in filled.items()},
             address=_address(claims),
             has_proven_address=_is_verified(claims) and not self._is_private_at_google(claims),
+            is_unvetted="*" in self._allowed,
         )
 
     def explain(self, claims: Claims) -> tuple[str, str]:

@@ -377,7 +377,14 @@ class OidcLinks(Checker[OidcCredentials]):
 
     def _new_link(self, issuer: str, person: Identity, days: float) -> ProviderLink:
         now = self._environment.now()
-        return ProviderLink(issuer, person.subject, person.label, now, self._end(days))
+        return ProviderLink(
+            issuer=issuer,
+            subject=person.subject,
+            label=person.label,
+            passed=now,
+            ends=self._end(days),
+            is_unvetted=person.is_unvetted,
+        )
 
     def _end(self, days: float) -> float:
         return self._environment.now() + days * 86400 if days > 0 else 0.0
