@@ -23,6 +23,7 @@ class MovedFile(Stored, frozen=True):
     modified: float | None
     states: tuple[str, ...]  # digests of its latest sizes, times and versions in the old system
     versions: tuple[str, ...] = ()  # the blobs of its earlier contents that imports have brought
+    seen: float | None = None  # when the old system had this content, see `OldFile.changed`
 
 
 class MovedContainer(Stored, frozen=True, omit_defaults=True):

@@ -107,6 +107,8 @@ USUAL_CONVENTIONS: Final = Conventions()
 class OldFile:
     """A file in the old system, as passed to `add_file`. `state` is a digest of size, time and version.
 
+    `changed` is when its file system last saw a change of it, whatever `modified` says. None if unknown.
+    `seen` is when this import has come to it.
     `counted_bytes` have been reported as progress, and are taken back when the file is done or fails.
     """
 
@@ -118,6 +120,8 @@ class OldFile:
     namesakes: int
     is_current: bool
     has_version: bool
+    changed: float | None
+    seen: float
     counted_bytes: int = 0
 
     def is_known_to(self, mark: MovedFile) -> bool:
@@ -126,6 +130,13 @@ class OldFile:
         It must be the latest recorded version or, for exports, any of them.
         """
         return self.state in (mark.states[:1] if self.is_current else mark.states)
+
+    def is_namesake_of(self, mark: MovedFile) -> bool:
+        """Return whether this is another file at the same path, as on another disk at one mount point.
+
+        A new version of the recorded file would have been written after that was imported.
+        """
+        return self.changed is not None and mark.seen is not None and self.changed < mark.seen
 
 
 class MovedFiles:
@@ -178,11 +189,13 @@ class MovedFiles:
         *,
         namesakes: int = 0,
         is_current: bool = False,
+        changed: float | None = None,
     ) -> None:
         """Import a file. `read` is called at most once, and only if size, time or `version` are new.
 
         `namesakes` is the number of other files before it that have the same path in the old system.
         `is_current`: it comes from a server instead of an export, which can be older than the last one.
+        `changed`: see `OldFile`.
         """
         modified = self._conventions.valid_time(modified)
         state = digest_of(str(size), f"{modified or 0:.3f}", version)[:16]
@@ -195,6 +208,8 @@ class MovedFiles:
             namesakes=namesakes,
             is_current=is_current,
             has_version=bool(version),
+            changed=changed,
+            seen=self._tree.now(),
         )
         try:
             if await self._begin():
@@ -309,7 +324,14 @@ class MovedFiles:
             return False
         self._report_name(old.path, entry.name)
         sha256 = content.sha256.hexdigest()
-        mark = MovedFile(entry.id, entry.blob.id, sha256, time, (old.state,))
+        mark = MovedFile(
+            id=entry.id,
+            blob=entry.blob.id,
+            sha256=sha256,
+            modified=time,
+            states=(old.state,),
+            seen=old.seen,
+        )
         await self._marks.put(FILES[key], mark)
         return True
 
@@ -323,7 +345,7 @@ class MovedFiles:
         states: tuple[str, ...] = (old.state,)
         if mark:
             earlier = await self._entry(mark.id)
-            if earlier is None:  # It has been deleted here.
+            if earlier is None and not old.is_namesake_of(mark):  # It has been deleted here.
                 return False
             states = (old.state, *mark.states)[:_KEPT_STATES]
         upload_id = digest_of(key, *states)
@@ -344,6 +366,7 @@ class MovedFiles:
                 modified=old.modified,
                 states=states,
                 versions=kept,
+                seen=old.seen,
             )
             mark = keep_unknown(mark, new)
         assert mark is not None
@@ -394,7 +417,7 @@ class MovedFiles:
         if existing and await self._is_equal(existing, old, content):
             return existing, False
         options = FileOptions(modified=old.modified, created=old.modified, keep_both=True)
-        if mark and earlier and earlier.blob.id == mark.blob and not _is_older(old, mark):
+        if mark and earlier and earlier.blob.id == mark.blob and _can_succeed(old, mark):
             options = FileOptions(modified=old.modified, replace=earlier.version)
         known = mark.sha256 if mark else ""
         entry = await self._store(
@@ -649,8 +672,11 @@ class Content:
                 await each.aclose()
 
 
-def _is_older(old: OldFile, mark: MovedFile) -> bool:
-    return old.modified is not None and mark.modified is not None and old.modified < mark.modified
+def _can_succeed(old: OldFile, mark: MovedFile) -> bool:
+    """Return whether a file can be a later version of the one that a mark records."""
+    if old.is_namesake_of(mark):
+        return False
+    return old.modified is None or mark.modified is None or old.modified >= mark.modified
 
 
 def is_utf8(name: str) -> bool:

@@ -14,7 +14,7 @@ from unittest.mock import Mock
 from attrs import evolve
 from twisted.internet.defer import ensureDeferred, maybeDeferred
 from twisted.internet.task import deferLater
-from twisted.trial.unittest import SynchronousTestCase
+from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
 from penncloud.cli._main import run
 from penncloud.services.files.tree.entries import ROOT, Item
@@ -24,6 +24,7 @@ from penncloud.services.moving.directory.origin import DirectoryOrigin
 from penncloud.store.lsm.content_directory import root_name
 from penncloud.store.table import StorageFull
 from tests.harness.memory_connector import MemoryConnector
+from tests.services.moving.acls import posix_acl
 from tests.services.moving.destination_case import DestinationCase
 
 LARGE = bytes(range(256)) * 20_000
@@ -112,6 +113,24 @@ class CopyingTests(DirectoryCase):
         self.assertIn("vault: the source has a newer version", self.command("--check", code=1))
         self.command()
         self.assertEqual(self.files(), {"vault": b"two"})
+
+    def test_another_disk_at_the_same_mount_point_replaces_no_file(self):
+        self.write({"gone": b"first", "photo": b"first", "same": b"same"})
+        second = self.nas.with_name("second")
+        self.nas.rename(first := self.nas.with_name("first"))
+        self.nas.mkdir()
+        self.write({"gone": b"second", "photo": b"second", "same": b"same"})
+        self.nas.rename(second)
+        self.clock.advance(second.stat().st_ctime + 60)
+        first.rename(self.nas)
+        self.command()
+        self.do(self.cloud.files.home("ada").delete([Item(ROOT, "gone")]))
+        self.nas.rename(first)
+        second.rename(self.nas)
+        self.command()
+        found = sorted(self.files().values())
+        self.assertEqual(found, [b"first", b"same", b"second", b"second"])
+        self.assert_settled()
 
     def test_two_directories_go_into_one_team_folder(self):
         self.do(self.cloud.groups.create("sales"))
@@ -230,6 +249,18 @@ class LeftOutTests(DirectoryCase):
         self.assertCountEqual(self.files("sales").values(), [b"3", b"4"])
         self.assertIn("files: 2, there", self.command("--ignore-permissions", owner="sales"))
         self.assertIn("files: 4", self.command())
+
+    def test_a_group_gets_nothing_that_an_acl_restricts(self):
+        self.do(self.cloud.groups.create("sales"))
+        self.do(self.cloud.groups.update("sales", has_folder=True))
+        self.write({"pay": b"1", "ours": b"2"})
+        try:
+            for name, group in ((".", 2000), ("ours", 2000), ("pay", 2001)):
+                os.setxattr(self.nas / name, "system.posix_acl_access", posix_acl({group: 5}))
+        except OSError as error:
+            raise SkipTest("the file system has no ACLs") from error
+        self.assertIn("pay: fewer people may read it", self.command(owner="sales", code=1))
+        self.assertCountEqual(self.files("sales").values(), [b"2"])
 
     def test_an_unreadable_item_fails_alone_and_comes_later(self):
         files = {"a/x": b"1", "b": b"2", "c/y": b"3"}

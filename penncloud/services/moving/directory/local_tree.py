@@ -21,6 +21,7 @@ from penncloud.platform.disks.devices import Devices
 from penncloud.services.files.tree.cells import MAX_DEPTH
 from penncloud.services.files.tree.entries import storable_name
 from penncloud.services.formats.sources import Skipped, SourceError
+from penncloud.services.moving.directory.readers import Readers, find_readers
 from penncloud.services.moving.failures import UnreadableNow, failure
 from penncloud.services.moving.moved_files import is_utf8, shown_path
 
@@ -57,16 +58,16 @@ class FileChanged(Exception):
 
 @frozen
 class LocalFile:
-    """A regular file. `version` changes with every write, even if a program then resets the time."""
+    """A regular file. `changed_ns` changes with every write, even if a program then resets the time."""
 
     path: Names
     size: int
     modified: float
-    version: str
+    changed_ns: int
 
     @classmethod
     def of(cls, path: Names, status: os.stat_result) -> LocalFile:
-        return cls(path, status.st_size, status.st_mtime, str(status.st_ctime_ns))
+        return cls(path, status.st_size, status.st_mtime, status.st_ctime_ns)
 
 
 @define
@@ -101,7 +102,6 @@ class LocalTree:
         self._private = [each.stat() for each in private if os.path.exists(each)]
         try:
             os.scandir(self.root).close()
-            self._root_status = self.root.stat()
             for each in (self.root, *self.root.parents):
                 with _opened(each, os.O_PATH) as descriptor:
                     if self._is_cloud_data(descriptor):
@@ -125,9 +125,9 @@ class LocalTree:
     def walk(self, *, is_for_team: bool = False) -> Iterator[LocalFolder | Skipped]:
         """Yield each folder before its subfolders, or why it is left out.
 
-        `is_for_team` refuses the items that some readers of the root may not read.
+        `is_for_team` refuses the items that some readers of the root may not read. Raises SourceError.
         """
-        model = self._root_status if is_for_team else None
+        model = self._root_readers() if is_for_team else None
         # Each path comes with the identities of the folders above it.
         waiting: list[tuple[Names, tuple[object, ...]]] = [((), ())]
         while waiting:
@@ -167,6 +167,12 @@ class LocalTree:
             raise UnreadableNow("it is shorter than its size says")
         return data
 
+    def _root_readers(self) -> Readers:
+        try:
+            return find_readers(os.fsencode(self.root), self.root.stat())
+        except OSError as error:
+            raise SourceError(f"{self.root}: {error.strerror}") from error
+
     @contextmanager
     def _open(self, path: Names, flags: int) -> Iterator[int]:
         """Open an item. An OSError, also one within the block, becomes UnreadableNow."""
@@ -198,7 +204,7 @@ class LocalTree:
         return all(os.access(x, os.F_OK, dir_fd=descriptor) for x in ("LOCK", "etc", "logs"))
 
 
-def _list(path: Names, descriptor: int, model: os.stat_result | None) -> LocalFolder:
+def _list(path: Names, descriptor: int, model: Readers | None) -> LocalFolder:
     folder = LocalFolder(path, os.fstat(descriptor).st_mtime)
     # The locale must not decide how names are read.
     names = (os.fsencode(x).decode(errors="surrogateescape") for x in os.listdir(descriptor))
@@ -211,7 +217,7 @@ def _list(path: Names, descriptor: int, model: os.stat_result | None) -> LocalFo
     return folder
 
 
-def _add_entry(folder: LocalFolder, name: str, parent: int, model: os.stat_result | None) -> None:
+def _add_entry(folder: LocalFolder, name: str, parent: int, model: Readers | None) -> None:
     """Add an item to the list where it belongs. It must be as readable as `model`, if there is one."""
     if name in _LITTER:
         folder.litter.append(name)
@@ -228,7 +234,7 @@ def _add_entry(folder: LocalFolder, name: str, parent: int, model: os.stat_resul
         folder.left_out.append(_note(path, "it is a socket, pipe or device"))
     elif not is_folder and name.startswith("._") and _is_apple_double(name, parent):
         folder.litter.append("._*")
-    elif model and _has_fewer_readers(status, model):
+    elif model and _readers_of(name, parent, status).are_fewer_than(model):
         folder.left_out.append(Skipped(shown_path(path), _RESTRICTED, verdict="refused"))
     elif is_folder:
         folder.subfolders.append(name)
@@ -240,16 +246,9 @@ def _why_system_folder(name: str) -> str:
     return next((reason for reason, names in _SYSTEM_FOLDERS.items() if names.fullmatch(name)), "")
 
 
-def _has_fewer_readers(item: os.stat_result, model: os.stat_result) -> bool:
-    """Return whether the permission bits keep somebody from reading `item` who may read `model`."""
-    if item.st_mode & stat.S_IROTH:
-        return False
-    if model.st_mode & stat.S_IROTH:
-        return True
-    is_for_same_group = bool(item.st_mode & stat.S_IRGRP) and item.st_gid == model.st_gid
-    if model.st_mode & stat.S_IRGRP:
-        return not is_for_same_group
-    return not is_for_same_group and item.st_uid != model.st_uid
+def _readers_of(name: str, parent: int, status: os.stat_result) -> Readers:
+    # No call reads an extended attribute relative to a directory's descriptor.
+    return find_readers(b"/proc/self/fd/%d/%b" % (parent, _raw(name)), status)
 
 
 def _is_apple_double(name: str, parent: int) -> bool:

@@ -120,7 +120,13 @@ class DirectoryOrigin:
             read = partial(self._read, file)
             try:
                 await moved.add_file(
-                    path, file.size, file.modified, read, file.version, is_current=True
+                    path,
+                    file.size,
+                    file.modified,
+                    read,
+                    str(file.changed_ns),
+                    is_current=True,
+                    changed=file.changed_ns / 1e9,
                 )
             except FileChanged:
                 file = await self._in_thread(self._tree.look_again, file)
