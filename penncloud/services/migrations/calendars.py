@@ -13,6 +13,7 @@ from penncloud.services.migrations.calendars_access import (
     convert_kept_shares,
     delete_birthdays_of_group,
 )
+from penncloud.services.migrations.calendars_booking import ask_about_night_hours
 from penncloud.services.migrations.calendars_index import complete_indexes
 from penncloud.services.migrations.calendars_meetings import (
     PRIVATE_MEETINGS,
@@ -52,6 +53,7 @@ class CalendarsConverter(Converter):
 
     async def convert_finalized(self, owner: str) -> None:
         await self._private_meetings.hide_copies(owner, "after")
+        await ask_about_night_hours(self._common, owner)
 
     def jobs(self) -> Mapping[JobKind, Handler]:
         calendars = self._feature.calendars

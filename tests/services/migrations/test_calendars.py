@@ -9,6 +9,7 @@ from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.base.migrations import DataVersion
 from penncloud.services.base.rights import Right
 from penncloud.services.calendars.birthdays import KEY, Birthdays
+from penncloud.services.calendars.booking.feature import BookingFeature
 from penncloud.services.calendars.calendars import ROOMS
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.ical.objects import CalendarObject
@@ -162,3 +163,26 @@ class PrivateMeetingTests(TrashCase):
         await self.make_private_as_0_8()
         await self.cloud.migrations.conversions[NEW_FORMATS]("ada")
         self.assertTrue(await self.is_hidden())
+
+
+class NightHoursTests(TrashCase):
+    async def test_the_host_is_asked_about_hours_that_may_mean_the_afternoon(self):
+        days = ("02:00-04:00, 10:00-12:00", "01:30-05:00", "00:00-24:00", "06:00-12:00")
+        create = self.cloud.feature(BookingFeature).pages.create
+        pages = [
+            await create("ada", "default", {"title": x, "time_zone": "UTC", "hours": (x,) * 7})
+            for x in days
+        ]
+        for _ in range(2):
+            await self.cloud.migrations.conversions[NEW_FORMATS]("ada")
+        found = (await self.cloud.notifications.news("ada")).notifications
+        self.assertCountEqual(
+            [(each.title, each.url) for each in found],
+            [
+                (
+                    f"“{x.settings.title}” offers times at night",
+                    f"/calendar/booking-page?key={x.key}",
+                )
+                for x in pages[:2]
+            ],
+        )
