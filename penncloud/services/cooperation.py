@@ -264,12 +264,14 @@ class SheetRows(NamedTuple):
     """Rows for a spreadsheet, with a value for each heading. The first value is the row's key.
 
     A row of the sheet whose key `is_deleted` keeps only that key, and gets the `deleted` values by heading.
+    A missing heading replaces its entry in `former_headings`, if the sheet has that.
     """
 
     headings: Sequence[str]
     rows: Sequence[Sequence[SheetValue]]
     is_deleted: Callable[[str], bool] = lambda _: False
     deleted: Mapping[str, SheetValue] = {}
+    former_headings: Mapping[str, str] = {}
 
 
 class SheetWriter(Protocol):
@@ -280,6 +282,9 @@ class SheetWriter(Protocol):
 
     async def check(self, user: str, link: str, key_heading: str) -> str:
         """Check that `put` can write to a spreadsheet, and return its permanent link."""
+
+    async def columns(self, user: str, link: str, key_heading: str) -> dict[str, bool]:
+        """Return whether each column of a spreadsheet has values, by the `field_key` of its heading."""
 
     async def put(self, user: str, link: str, rows: SheetRows) -> None:
         """Replace the rows with the same keys, and append the others. This can be repeated."""

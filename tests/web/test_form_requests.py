@@ -4,6 +4,7 @@ import re
 from unittest.mock import patch
 from urllib.parse import quote
 
+from penncloud.services.cooperation import SheetIsBusy
 from penncloud.services.files import keyed_rows
 from penncloud.services.files.feature import FilesFeature
 from penncloud.services.forms import sheet_flows
@@ -184,6 +185,46 @@ class SheetFlowTests(ClaimsCase):
             ],
         )
         self.assertTrue((await self.ada.call("GET", f"{self.path}/sheet"))["is_up_to_date"])
+
+    async def ask(self, **titles):
+        """Replace the form's questions, which are given by their IDs."""
+        questions = [{"id": id_, "kind": "text", "title": title} for id_, title in titles.items()]
+        await self.ada.call("PATCH", self.path, {"design": DESIGN | {"questions": questions}})
+
+    async def test_a_renamed_question_keeps_its_column_so_no_withdrawn_answer_stays(self):
+        await self.connect()
+        withdrawn, _ = await self.claim("Therapy"), await self.claim("Taxi")
+        await self.rows()
+        await self.ask(**{"for": "Reason"})
+        await self.grace.call("DELETE", f"{self.path}/own-answers/{withdrawn['id']}")
+        self.assertEqual(await self.rows("Reason"), [(None,), ("Taxi",)])
+        self.assertNotIn("Therapy", (await self.ada.send("GET", f"/cells?path={self.FILE}")).text)
+
+    async def test_questions_keep_their_columns_when_they_swap_places_or_titles(self):
+        sheet = await self.connect()
+        body = {"values": {"a": ["A"], "b": ["B"]}}
+        for titles in ({"a": "Child", "b": "Child"}, {"b": "Child", "a": "Child"}):
+            await self.ask(**titles)
+            await self.grace.call("POST", f"{self.path}/own-answers", body)
+            await self.rows()
+        await self.ada.call("DELETE", f"{self.path}/sheet")
+        await self.ada.call("PUT", f"{self.path}/sheet", {"link": sheet["link"]})
+        self.assertEqual(await self.rows("Child", "Child 2"), [("A", "B")] * 2)
+        await self.ask(a="Child 2", b="Parent")
+        with patch.object(keyed_rows, "_additions", side_effect=SheetIsBusy):
+            await self.rows()  # The run ends after it has written the headings.
+        self.assertEqual(await self.rows("Child 2 2", "Parent"), [("A", "B")] * 2)
+
+    async def test_a_new_question_does_not_take_a_column_that_somebody_has_filled(self):
+        await self.connect()
+        claim = await self.claim("Train")
+        await self.rows()
+        await self.write("M1", [["Account"], ["4711"]])
+        await self.ask(account="Account", scan="Receipt")
+        values = {"account": ["DE02"], "scan": ["none"]}
+        await self.grace.call("PUT", f"{self.path}/own-answers/{claim['id']}", {"values": values})
+        rows = await self.rows("Account", "Account 2", "Receipt")
+        self.assertEqual(rows, [("4711", "DE02", "none")])
 
     async def test_the_responses_to_a_large_form_share_a_run(self):
         self.patch(sheet_flows, "_ANSWERS_PER_PAUSE_S", 0.02)

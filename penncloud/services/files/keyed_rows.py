@@ -47,13 +47,26 @@ class _Table:
     values: Sequence[Sequence[Value]]
     top: int
 
-    def columns(self, headings: Sequence[str]) -> dict[str, int]:
-        """Return the column of each heading. Missing ones follow the last column."""
-        present = self.values[self.top] if self.values else []
-        found = {field_key(str(x)): at for at, x in reversed(list(enumerate(present))) if x}
-        missing = [key for key in map(field_key, headings) if key not in found]
-        found |= {key: at for at, key in enumerate(missing, len(present))}
-        return {each: found[field_key(each)] for each in headings}
+    @property
+    def headings(self) -> Sequence[Value]:
+        return self.values[self.top] if self.values else []
+
+    def present(self) -> dict[str, int]:
+        """Return the first column with each heading, by the heading's `field_key`."""
+        return {field_key(str(x)): at for at, x in reversed(list(enumerate(self.headings))) if x}
+
+    def columns(self, rows: SheetRows) -> dict[str, int]:
+        """Return the column of each heading of some rows. Missing ones follow the last column."""
+        found = self.present()
+        for heading, former in rows.former_headings.items():
+            if field_key(former) in found:
+                found.setdefault(field_key(heading), found[field_key(former)])
+        missing = [key for key in map(field_key, rows.headings) if key not in found]
+        found |= {key: at for at, key in enumerate(missing, len(self.headings))}
+        return {each: found[field_key(each)] for each in rows.headings}
+
+    def has_values(self, column: int) -> bool:
+        return any(self.value(at, column) != "" for at in range(self.top + 1, len(self.values)))
 
     def keys(self, column: int) -> dict[int, str]:
         """Return the key of each row that has one, by the row's index."""
@@ -88,6 +101,13 @@ class KeyedRows(SheetWriter):
             document = await self._open(user, link)
             await self._read(document, key_heading)
         return f"/f/{document.address.key}"
+
+    async def columns(self, user: str, link: str, key_heading: str) -> dict[str, bool]:
+        with _refusals():
+            table = await self._read(await self._open(user, link), key_heading)
+        return await self._common.environment.run_in_thread(
+            lambda: {key: table.has_values(at) for key, at in table.present().items()}
+        )
 
     async def put(self, user: str, link: str, rows: SheetRows) -> None:
         with _refusals():
@@ -142,11 +162,11 @@ def _parse(data: bytes, heading_key: str) -> tuple[list[list[Value]], int | None
 
 def _changes(table: _Table, rows: SheetRows) -> dict[int, list[CellChange]]:
     """Return the headings and the existing rows that have to be written, by their indexes."""
-    columns = table.columns(rows.headings)
+    columns, present = table.columns(rows), table.present()
     key_heading, *others = rows.headings
     by_key = {row[0]: dict(zip(rows.headings, row, strict=True)) for row in rows.rows}
     wanted: dict[int, Mapping[str, Value]] = {
-        table.top: {x: x for x in rows.headings if not table.value(table.top, columns[x])}
+        table.top: {x: x for x in rows.headings if field_key(x) not in present}
     }
     for at, key in table.keys(columns[key_heading]).items():
         if key in by_key:
@@ -161,7 +181,7 @@ def _changes(table: _Table, rows: SheetRows) -> dict[int, list[CellChange]]:
 
 
 def _additions(table: _Table, rows: SheetRows) -> list[list[CellChange]]:
-    columns = list(table.columns(rows.headings).values())
+    columns = list(table.columns(rows).values())
     present = set(table.keys(columns[0]).values())
     return [_cells(dict(zip(columns, x, strict=True))) for x in rows.rows if x[0] not in present]
 

@@ -236,6 +236,21 @@ class SheetFlow(Stored, frozen=True, omit_defaults=True):
         return not self.problem and self.changes < totals.changes
 
 
+class SheetColumn(Stored, frozen=True, omit_defaults=True):
+    """The column of a question. It can still have its `former_heading` in the spreadsheet."""
+
+    title: str
+    heading: str
+    former_heading: str = ""
+
+
+class SheetColumns(Stored, frozen=True):
+    """The columns in the spreadsheet at `link`, by the IDs of their questions. See `sheet_columns`."""
+
+    link: str
+    columns: dict[str, SheetColumn]
+
+
 OWNER_ROWS: Final = RowKind(
     "forms/{owner}", "The list of an owner's forms.", includes=[TRASH_CELLS], is_counted=True
 )
@@ -288,6 +303,10 @@ FURTHER: Final = FORM_ROWS.columns(
 )
 FLOW: Final = FORM_ROWS.column(
     "sheet", worded_json_of(SheetFlow), "the spreadsheet that gets the answers"
+)
+# It outlasts the flow, because the same spreadsheet can be connected again.
+SHEET_COLUMNS: Final = FORM_ROWS.column(
+    "sheet-columns", json_of(SheetColumns), "the headings of the questions in the spreadsheet"
 )
 FILES: Final = FORM_ROWS.columns(
     "file/ANSWER/QUESTION", json_of(AnswerFile), "an uploaded file", key=(TEXT, TEXT)

@@ -7,7 +7,7 @@ Only the rows of answers that have changed are written, so that other edits of t
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping
 from contextlib import suppress
 from datetime import UTC, date, datetime, tzinfo
 from decimal import Decimal
@@ -32,11 +32,20 @@ from penncloud.services.cooperation import (
     SheetValue,
     SheetWriter,
 )
-from penncloud.services.formats.merge_fields import distinct_headings
 from penncloud.services.forms.answers import Answers
 from penncloud.services.forms.forms import Access, Change, Forms
 from penncloud.services.forms.questions import BadForm
-from penncloud.services.forms.rows import FLOW, SHEET_FLOW, Answer, Form, SheetFlow
+from penncloud.services.forms.rows import (
+    FLOW,
+    SHEET_COLUMNS,
+    SHEET_FLOW,
+    Answer,
+    Form,
+    SheetColumn,
+    SheetColumns,
+    SheetFlow,
+)
+from penncloud.services.forms.sheet_columns import plan_columns
 from penncloud.services.forms.upkeep import NEW_ANSWER
 from penncloud.services.identity.accounts import find_account, find_identity, revocation_id
 from penncloud.services.identity.profiles import Persons, find_zone
@@ -86,10 +95,11 @@ class SheetFlows:
         if form.design.is_anonymous or form.kind != "form":
             raise BadForm(tr("An anonymous form or a poll cannot fill a spreadsheet."))
         revocation = await revocation_id(common.table, user)
-        writer, headings = common.offered(SheetWriter), _headings(access)
+        writer = common.offered(SheetWriter)
         if link:
-            link = await writer.check(user, link, headings[0])
+            link = await writer.check(user, link, translate(_KEY))
         else:
+            headings = [each.heading for each in plan_columns(_titles(access), {}, {}).values()]
             link = await writer.create(user, form.design.title, headings, token)
         identity = await find_identity(common.table, user)
         flow = SheetFlow(identity, revocation, link, str(zone), reader_locale.get())
@@ -139,7 +149,9 @@ class SheetFlows:
     async def _write(self, access: Access[Edit], flow: SheetFlow) -> None:
         if access.form.design.is_anonymous:
             raise CannotWriteSheet(tr("the form has become anonymous"))
-        form, headings = access.form, _headings(access)
+        form, columns = access.form, await self._columns(access, flow)
+        headings = [each.heading for each in columns.values()]
+        former = {x.heading: x.former_heading for x in columns.values() if x.former_heading}
         moved = set(flow.waiting) ^ access.totals.waiting.keys()
         keys: set[str] = set()
         rows: list[list[SheetValue]] = []
@@ -152,7 +164,7 @@ class SheetFlows:
                 row = self._row(access, answer, people, find_zone(flow.zone) or UTC)
                 row_chars = sum(len(str(each)) + _CELL_OVERHEAD_CHARS for each in row)
                 if rows and size_chars + row_chars > _BATCH_CHARS:
-                    await self._put(form, flow, SheetRows(headings, rows))
+                    await self._put(form, flow, SheetRows(headings, rows, former_headings=former))
                     rows, size_chars = [], 0
                 rows.append(row)
                 size_chars += row_chars
@@ -160,11 +172,49 @@ class SheetFlows:
         def is_deleted(key: str) -> bool:
             return key.startswith(_key_prefix(form)) and key not in keys
 
-        deleted = {translate(_STATUS): translate(tr("Deleted"))}
-        await self._put(form, flow, SheetRows(headings, rows, is_deleted, deleted))
+        deleted = {columns[str(_STATUS)].heading: translate(tr("Deleted"))}
+        await self._put(form, flow, SheetRows(headings, rows, is_deleted, deleted, former))
+        if former:
+            renamed = {id_: replace(each, former_heading="") for id_, each in columns.items()}
+            await self._store_columns(form, flow, renamed)
+
+    async def _columns(self, access: Access[Edit], flow: SheetFlow) -> dict[str, SheetColumn]:
+        """Return the columns in the order of `_row`. A change is stored before the spreadsheet has it."""
+        form, titles = access.form, _titles(access)
+        stored = await self._forms.row(form.id).get(SHEET_COLUMNS)
+        known = stored.columns if stored and stored.link == flow.link else {}
+        if known and known[str(_KEY)].title != titles[str(_KEY)]:
+            known = {}  # It was connected again in another language.
+        if {id_: each.title for id_, each in known.items()} == titles:
+            return {each: known[each] for each in titles}
+        present: dict[str, bool] = {}
+        if known:  # The first run takes the columns that have its headings.
+            await self._check_rights(form, flow)
+            writer = self._common.offered(SheetWriter)
+            present = await writer.columns(name_of(flow.user), flow.link, translate(_KEY))
+        columns = plan_columns(titles, known, present)
+        await self._store_columns(form, flow, columns)
+        return columns
+
+    async def _store_columns(
+        self, form: Form, flow: SheetFlow, columns: Mapping[str, SheetColumn]
+    ) -> None:
+        row = self._forms.row(form.id)
+        slot = await row.read(FLOW)
+        if slot.value != flow:
+            raise SheetIsBusy
+        written = SHEET_COLUMNS.put(SheetColumns(flow.link, dict(columns)))
+        try:
+            await row.mutate([slot.if_unchanged(), written])
+        except Conflict as error:
+            raise SheetIsBusy from error
 
     async def _put(self, form: Form, flow: SheetFlow, rows: SheetRows) -> None:
-        """Write rows, if the flow still exists and its user still has the rights."""
+        await self._check_rights(form, flow)
+        await self._common.offered(SheetWriter).put(name_of(flow.user), flow.link, rows)
+
+    async def _check_rights(self, form: Form, flow: SheetFlow) -> None:
+        """Check that the flow still exists, and that its user still has the rights."""
         table, user = self._common.table, name_of(flow.user)
         if await self._forms.row(form.id).get(FLOW) != flow:
             raise SheetIsBusy
@@ -178,7 +228,6 @@ class SheetFlows:
             raise CannotWriteSheet(_NO_RIGHT)
         if await revocation_id(table, user) != flow.revocation:
             raise CannotWriteSheet(_REVOKED)
-        await self._common.offered(SheetWriter).put(user, flow.link, rows)
 
     def _row(
         self, access: Access[Edit], answer: Answer, people: Persons, zone: tzinfo
@@ -223,12 +272,11 @@ class SheetFlows:
                 await row.mutate(slot.replace(new))
 
 
-def _headings(access: Access[Edit]) -> Sequence[str]:
+def _titles(access: Access[Edit]) -> dict[str, str]:
+    """Return the titles of the columns by their IDs. Unlike those of questions, ours have capital letters."""
     own = [*_HEADINGS, *(DECISION_HEADINGS if access.has_decisions else ())]
-    titles = [each.title for each in access.form.design.questions]
-    # A question keeps its heading when decisions are turned on.
-    reserved = list(map(translate, (*_HEADINGS, *DECISION_HEADINGS)))
-    return [*map(translate, own), *distinct_headings([*reserved, *titles])[len(reserved) :]]
+    questions = {each.id: each.title for each in access.form.design.questions}
+    return {str(each): translate(each) for each in own} | questions
 
 
 def _key_prefix(form: Form) -> str:
