@@ -25,6 +25,11 @@ _TAG: Final = re.compile(r"""(<(?:[^>"]++|"[^"]*+")*+>)""")
 _BLOCK_TAG: Final = re.compile(r"</?(?:blockquote|br|div|h[1-6r]|li|p|pre|td|th)\b")
 _LINK: Final = re.compile(r'(?<= href=")[^"]*')
 _FIELD_IN_LINK: Final = re.compile(r"(?i)(?:\{\{|%7B%7B)([^{}]{1,400}?)(?:\}\}|%7D%7D)")
+# A field that stands for the host, and perhaps for more. Editors add the scheme to what people type.
+_FIELD_AS_URL: Final = re.compile(
+    r"(?i)(https?://)(?:\{\{|%7B%7B)((?:(?!%7D)[^{}]){1,400})(?:\}\}|%7D%7D)(?=[/?#]|$)"
+)
+_URL_SYNTAX: Final = "%/:?#[]@!$&'()*+,;="  # RFC 3986, 2.1 and 2.2
 _LINE_END: Final = re.compile("\r\n|[\r\v\f\x85\u2028\u2029]")
 # XML forbids most of these, and mail headers too.
 _CONTROL: Final = re.compile("[\x00-\x08\x0e-\x1f\x7f-\x9f\ud800-\udfff\ufffe\uffff]")
@@ -110,10 +115,16 @@ def _run_of_tag(tag: str) -> str:
 
 
 def _fill_url(url: str, lookup: Lookup) -> str:
-    def encoded(field: re.Match[str]) -> str:
-        return quote(plain_value(lookup(unquote(unescape(field[1])).strip())), safe="")
+    def encoded(name: str, safe: str = "") -> str:
+        return escape(quote(plain_value(lookup(unquote(unescape(name)).strip())), safe=safe))
 
-    return _FIELD_IN_LINK.sub(encoded, url)
+    start = ""
+    if whole := _FIELD_AS_URL.match(url):
+        start = encoded(whole[2], _URL_SYNTAX)
+        if not start.lower().startswith(("http://", "https://")):
+            start = whole[1] + start
+        url = url[whole.end() :]
+    return start + _FIELD_IN_LINK.sub(lambda field: encoded(field[1]), url)
 
 
 def plain_value(value: str) -> str:

@@ -74,6 +74,20 @@ class FieldTests(SynchronousTestCase):
             '<a href="https://x/1%0ABcc%3A%202">',
         )
 
+    def test_a_field_can_be_the_whole_url_of_a_link(self):
+        for url, value, expected in (
+            (
+                "https://{{a}}",
+                "HTTP://x.test/p%20q?a=1&b=ü",
+                "HTTP://x.test/p%20q?a=1&amp;b=%C3%BC",
+            ),
+            ("https://%7B%7Ba%7D%7D/{{a}}", "x.test/p", "https://x.test/p/x.test%2Fp"),
+            ("https://{{a}}", 'javascript:"<', "https://javascript:%22%3C"),
+            ("https://{{a}}.x.test", "https://y.test/", "https://https%3A%2F%2Fy.test%2F.x.test"),
+        ):
+            filled = fill_html(f'<a href="{url}">', {"a": value}.get)
+            self.assertEqual(filled, f'<a href="{expected}">')
+
     def test_mistyped_fields_are_refused(self):
         for text in ("Dear {{Name}", "Dear {Name}}", "{{}}", "{{a {{b}}"):
             self.assertRaises(BrokenField, fill_text, text, str)

@@ -127,6 +127,14 @@ class PreviewTests(MergeCase):
         self.do(self.job())
         self.assertEqual((self.state().sent, self.state().wanted), (3, 3))
 
+    def test_a_draft_keeps_its_signature(self):
+        marked = '<p>Hi</p><div class="moz-signature">Treasurer</div>'
+        for body in ({"text": "Hi\n-- \nTreasurer"}, {"html": marked}):
+            self.start("Name,Email\nAnn,ann@a.test\n", source=self.draft(**body))
+            self.do(self.job())
+        texts = [message.get_body("plain").get_content() for _, message in self.delivered()]
+        self.assertEqual([each.split()[-1] for each in texts], ["Treasurer"] * 2)
+
     def test_replies_go_where_the_draft_says(self):
         reply_to = b"Reply-To: =?utf-8?q?B=C3=BCro=2C_Ost?= <office@a.test>, b@b.test\r\n"
         self.start(source=self.draft(kept_headers=reply_to))

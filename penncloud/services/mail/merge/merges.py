@@ -146,7 +146,7 @@ class Merges:
     ) -> tuple[MergeContent, list[bytes]]:
         own = self._mail.shared.own(user).mailbox
         if source.folder_id == DRAFTS:  # A draft has the signature that its author wants.
-            template = await read_template(mailbox, DRAFTS, source.uid, [])
+            template = await read_template(mailbox, DRAFTS, source.uid, None)
             signature = Signature()
         else:
             known = await known_signatures(mailbox, own)

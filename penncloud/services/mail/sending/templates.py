@@ -82,9 +82,9 @@ async def known_signatures(*mailboxes: Mailbox[Read]) -> list[Signature]:
 
 
 async def read_template(
-    mailbox: Mailbox[Read], folder_id: str, uid: int, signatures: Sequence[Signature]
+    mailbox: Mailbox[Read], folder_id: str, uid: int, signatures: Sequence[Signature] | None
 ) -> Template:
-    """Read a message as a template. Raises NoSuchEntry, NoSuchMessage, UnusableTemplate."""
+    """Read a message with `as_template`. Raises NoSuchEntry, NoSuchMessage, UnusableTemplate."""
     message = await mailbox.get(folder_id, uid)
     raw = await mailbox.bodies.read_all(message.entry.id, _MAX_BYTES)
     return await mailbox.environment.run_in_thread(
@@ -92,23 +92,30 @@ async def read_template(
     )
 
 
-def as_template(message: Contents, signatures: Sequence[Signature]) -> Template:
-    """Return the template that a parsed message is. Raises UnusableTemplate."""
+def as_template(message: Contents, signatures: Sequence[Signature] | None) -> Template:
+    """Return the template that a parsed message is. With None, it keeps its signature.
+
+    Raises UnusableTemplate.
+    """
     if message.is_encrypted:
         raise UnusableTemplate(tr("this template is encrypted; use it in your mail app"))
     texts = [each.text(html.MAX_HTML_CHARS) for each in message.formatted]
     is_cut = message.is_cut or any(was_cut for _, was_cut in texts)
     if message.has_html:
-        body, has_lost_end = html.clean(
-            reusable_text.without_marked_signature(text)
-            if item.is_html
-            else plain_text.to_html(text)
+        sources = [
+            text if item.is_html else plain_text.to_html(text)
             for item, (text, _) in zip(message.formatted, texts, strict=True)
-        )
+        ]
+        if signatures is not None:
+            sources = list(map(reusable_text.without_marked_signature, sources))
+        body, has_lost_end = html.clean(sources)
+        body = body.strip()
+        text = plain_text.from_html(body)
         is_cut = is_cut or has_lost_end
-        text, body = _without_signature("", body.strip(), signatures)
     else:
-        text, body = _without_signature("\n".join(text for text, _ in texts), "", signatures)
+        text, body = "\n".join(text for text, _ in texts), ""
+    if signatures is not None:
+        text, body = _without_signature(text, body, signatures)
     if is_cut:
         raise UnusableTemplate(tr("This message is too long to be edited here."))
     shown = html.embedded_images(body)
