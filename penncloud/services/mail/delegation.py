@@ -128,7 +128,7 @@ class Delegation:
         if sum(each.messages for each in await mailbox.folders()) <= MAX_SEARCHED_AT_ONCE:
             await self._admit(mailbox)
         await common.jobs.schedule(DELEGATION, owner)
-        return new
+        return next((each for each in await self.delegates(owner) if each.user == user), new)
 
     async def _checked(self, owner: str, user: str, until: float) -> Delegate:
         now, account = self._common.environment.now(), await self._common.accounts.get(user)

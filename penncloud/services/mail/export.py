@@ -17,6 +17,7 @@ from penncloud.platform.scheduling.awaiting import next_or_none
 from penncloud.platform.stored import known_fields, without_unknown
 from penncloud.services.base.blobs import is_lost
 from penncloud.services.base.declarations import Bookmark, ExportedFile, LostContent, json_file
+from penncloud.services.base.records import name_of
 from penncloud.services.base.rights import Manage, Read
 from penncloud.services.formats.addresses import NamedAddress
 from penncloud.services.mail.imports.status_fields import own_fields
@@ -69,13 +70,20 @@ async def export_mailbox(
 async def export_teamwork(mailbox: Mailbox[Manage]) -> AsyncIterator[ExportedFile]:
     """Yield the files with a mailbox's internal notes, delegates and withheld mail, if it has any."""
     row = mailbox.row
-    notes = [{"message_id": id_, **known_fields(each)} async for id_, each in all_notes(mailbox)]
+    notes = [
+        {"message_id": id_, **known_fields(each), "author": name_of(each.author)}
+        async for id_, each in all_notes(mailbox)
+    ]
     if notes:
         yield json_file("notes.json", notes)
     delegates = await row.get(DELEGATES)
     if delegates is None:
         return
-    found = {"delegates": delegates, "actions": await row.values(DELEGATE_ACTIONS)}
+    actions = [
+        known_fields(each) | {"user": name_of(each.user)}
+        for each in await row.values(DELEGATE_ACTIONS)
+    ]
+    found = {"delegates": delegates, "actions": actions}
     yield json_file("delegates.json", without_unknown(found))
     for id_ in await row.keys(WITHHELD):
         yield ExportedFile(f"withheld-{id_}.eml", read_withheld(row, id_))

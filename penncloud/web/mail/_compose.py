@@ -183,9 +183,12 @@ class ComposePages(MessagePages):
             raise WebError(413, tr("This message is too long to be edited here."))
         else:
             draft = (prefill.edit if how == "edit" else prefill.resume)(original, text, own.all)
+        unusable_sender = replies.unusable_sender(original, own) if is_new else ""
         if how == "resume":
             authors = [each.address for each in replies.addresses(original, "from")[:1]]
             draft.sender = await senders.usable(authors, own.all) or draft.sender
+            if authors and not draft.sender:
+                unusable_sender = authors[0]
             seen = evolve(draft, keep=[each.key for each in attachments])
             draft.base = await self._drafts(request).base_of(seen, uid)
         draft.folder, draft.uid = folder_id, str(uid)
@@ -200,7 +203,7 @@ class ComposePages(MessagePages):
             own=own.all,
             adds_signature=is_new,
             answered=answered,
-            unusable_sender=replies.unusable_sender(original, own) if is_new else "",
+            unusable_sender=unusable_sender,
         )
 
     async def _form(
@@ -244,7 +247,9 @@ class ComposePages(MessagePages):
         senders = list(own or await local_addresses.sender_addresses(owner))
         if place_of(request).access.delegate:
             senders = await self._delegated_senders(request, senders)
-            draft.sender = draft.sender if draft.sender in senders else ""
+            if draft.sender and draft.sender not in senders:
+                unusable_sender = draft.sender
+                draft.sender = ""
         if draft.sender and draft.sender not in senders:
             senders.append(draft.sender)
         is_unlocked = problem or not draft.to or request.query.text("recipients", "") == "edit"

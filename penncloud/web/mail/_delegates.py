@@ -55,7 +55,7 @@ class _DelegatePages(Pages):
         actions, older = await delegation.actions(user, before or None, _PER_PAGE)
         delegates, zone = await delegation.delegates(user), time_zone(request)
         withheld = await delegation.withheld(user, request.query.text("after", ""), _PER_PAGE + 1)
-        names = [each.user for each in delegates] + [each.user for each in actions]
+        identities = [each.identity for each in delegates] + [each.user for each in actions]
         folders = await self._cloud.mail.shared.own(user).mailbox.folders()
         return self._context.page(
             request,
@@ -72,7 +72,7 @@ class _DelegatePages(Pages):
             withheld=withheld[:_PER_PAGE],
             is_searching=not all(each.is_ready for each in delegates),
             has_more_withheld=len(withheld) > _PER_PAGE,
-            people=await self._cloud.people.get_many(names),
+            people=await self._cloud.people.identify(identities),
             folders_by_id={each.folder.id: each.folder for each in folders},
         )
 
@@ -122,10 +122,14 @@ async def _open_withheld(cloud: Cloud, owner: str, id_: str) -> tuple[ParsedMess
 
 
 class DelegateInfo(msgspec.Struct):
-    """A user who can read and answer your mail."""
+    """A user who can read and answer your mail.
+
+    In a large mailbox, `has_access` is false until your private mail has been withheld.
+    """
 
     user: AccountKey
     until: datetime
+    has_access: bool
 
 
 class DelegateEnd(Body, frozen=True):
@@ -190,10 +194,14 @@ async def list_delegate_actions(call: Call, paging: Paging) -> Page[DelegateActi
     if paging.after and not 0 < (before or 0) <= _MAX_VERSION:
         return Page([])  # The cursor of another list.
     actions, older = await call.cloud.mail.delegation.actions(call.user, before, paging.limit)
-    infos = [
-        DelegateActionInfo(**known_fields(x) | {"time": datetime.fromtimestamp(int(x.time), UTC)})
-        for x in actions
-    ]
+    people = await call.cloud.people.identify(each.user for each in actions)
+    infos = []
+    for each in actions:
+        shown = {
+            "time": datetime.fromtimestamp(int(each.time), UTC),
+            "user": people[each.user].name,
+        }
+        infos.append(DelegateActionInfo(**known_fields(each) | shown))
     return Page(infos, str(older or ""))
 
 
@@ -213,4 +221,5 @@ async def get_withheld_message(call: Call, id: Name) -> WithheldText:
 
 
 def _info(delegate: Delegate) -> DelegateInfo:
-    return DelegateInfo(delegate.user, datetime.fromtimestamp(int(delegate.until), UTC))
+    until = datetime.fromtimestamp(int(delegate.until), UTC)
+    return DelegateInfo(delegate.user, until, delegate.is_ready)

@@ -48,12 +48,15 @@ async def teamwork_values(
     if not found and (is_archive or not is_team):
         return None
     editors, assignee = await access.editors() if access.can_edit else [], assignee_of(thread)
-    names = [*editors, *filter(None, [assignee]), *(each.author for each in found)]
+    identified = await cloud.people.identify([assignee, *(each.author for each in found)])
+    people = await cloud.people.get_many(editors)
+    people[identified[assignee].name] = identified[assignee]
     return {
         "notes": found,
         "editors": editors,
-        "assignee": assignee,
-        "people": await cloud.people.get_many(names),
+        "assignee": identified[assignee].name,
+        "authors": identified,
+        "people": people,
         "max_chars": notes.MAX_NOTE_CHARS,
     }
 
@@ -135,7 +138,9 @@ async def get_teamwork(call: Call, owner: Name, folder: Name, uid: _Uid) -> Team
     message = await mailbox.get(folder, uid)
     found = await notes.notes_on(mailbox, message.entry.thread)
     assignee = assignee_of(await thread_around(mailbox, message))
-    return Teamwork(assignee or None, list(map(_note_info, found)))
+    people = await call.cloud.people.identify([assignee, *(each.author for each in found)])
+    infos = [_note_info(each, people[each.author].name) for each in found]
+    return Teamwork(people[assignee].name or None, infos)
 
 
 @api.route(
@@ -173,7 +178,7 @@ async def add_internal_note(
     thread = (await mailbox.get(folder, uid)).entry.thread
     key = call.uid(idempotency_key) or call.context.environment.entropy(16).hex()
     id_ = hashlib.sha256(key.encode()).hexdigest()[:16]
-    return _note_info(await notes.add_note(mailbox, thread, call.user, body.text, id_))
+    return _note_info(await notes.add_note(mailbox, thread, call.user, body.text, id_), call.user)
 
 
 @api.route("DELETE", _MESSAGE + "/notes/{id}", *_MISSING, READ_ONLY)
@@ -183,5 +188,5 @@ async def delete_internal_note(call: Call, owner: Name, folder: Name, uid: _Uid,
     await notes.delete_note(mailbox, (await mailbox.get(folder, uid)).entry.thread, id, call.user)
 
 
-def _note_info(note: notes.InternalNote) -> NoteInfo:
-    return NoteInfo(note.id, note.author, datetime.fromtimestamp(int(note.time), UTC), note.text)
+def _note_info(note: notes.InternalNote, author: str) -> NoteInfo:
+    return NoteInfo(note.id, author, datetime.fromtimestamp(int(note.time), UTC), note.text)

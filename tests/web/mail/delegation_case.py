@@ -24,7 +24,7 @@ class DelegationCase(SynchronousTestCase):
         return datetime.fromtimestamp(self.cloud.environment.now() + ahead_s, UTC).isoformat()
 
     def grant(self, for_s=7200):
-        self.ann.do("PUT /api/v1/mail/delegates/bob", {"until": self.time(for_s)})
+        return self.ann.do("PUT /api/v1/mail/delegates/bob", {"until": self.time(for_s)}).json
 
     def revoke(self):
         self.ann.do("DELETE /api/v1/mail/delegates/bob")

@@ -30,6 +30,7 @@ LINK = f"http://localhost/reset?token={TOKEN}"
 
 class GrantTests(DelegationCase):
     def test_the_form_gives_access_to_one_user(self):
+        self.assertIn("password resets of other services", self.ann.get("/mail/delegates"))
         self.ann.do("POST /mail/delegates", user="Bob", last_day="2023-11-20")
         self.assertIn('value="2023-11-20"', self.ann.get("/mail/delegates"))
         self.assertIn('href="/mail/@ann"', self.bob.get("/mail"))
@@ -39,7 +40,7 @@ class GrantTests(DelegationCase):
         self.assertEqual(self.ann.ask("GET /mail/@bob").status, 404)
 
     def test_the_notification_of_an_ended_delegation_does_not_return(self):
-        self.grant()
+        self.assertTrue(self.grant()["has_access"])
         self.revoke()
         later = self.cloud.environment.now() + 2
         self.servers.advance_until(lambda: self.cloud.environment.now() > later)
@@ -130,6 +131,15 @@ class SendingTests(DelegationCase):
         self.assertRegex(self.ann.get("/mail"), "Replied to by (<[^>]*>)*bob")
         self.assertEqual(self.subjects(self.ann, "sent"), ["Re: Budget"])
         self.assertEqual(self.subjects(self.bob, "sent", "bob"), [])
+
+    def test_a_draft_from_a_group_of_the_owner_says_that_its_sender_has_changed(self):
+        self.world.admin.do("POST /api/v1/groups", {"name": "board", "members": ["ann"]})
+        self.grant()
+        draft = "From: board@penncloud\r\n\r\nHello"
+        self.ann.do(f"IMAP APPEND Drafts {{{len(draft)}+}}\r\n{draft}")
+        note = "cannot send from board@penncloud here, so ann@penncloud was chosen"
+        self.assertIn(note, self.bob.get("/mail/@ann/drafts/1"))
+        self.assertNotIn("cannot send from", self.ann.get("/mail/drafts/1"))
 
     def test_a_mail_app_cannot_hide_the_delegate(self):
         self.grant()
@@ -261,14 +271,15 @@ class PrivateMailTests(DelegationCase):
         self.assert_withheld(1)
         self.assertIn("You can read and answer the mail of ann", self.notifications(self.bob))
 
-    def test_the_page_says_that_the_access_has_not_begun(self):
+    def test_the_page_and_the_api_say_that_the_access_has_not_begun(self):
         self.fill_mailbox()
-        self.grant()
+        self.assertFalse(self.grant()["has_access"])
         page = self.ann.get("/mail/delegates")
         self.assertIn("The access begins in a moment", page)
         self.assertNotIn("There is no such mail", page)
         self.world.settle()
         self.assertNotIn("The access begins in a moment", self.ann.get("/mail/delegates"))
+        self.assertTrue(self.ann.items("/mail/delegates", "delegates")[0]["has_access"])
 
     def test_a_real_reset_that_a_colleague_forwards(self):
         self.ann.do("POST /account/recovery", address="ken@penncloud", password=PASSWORD)

@@ -5,6 +5,7 @@ from unittest import mock
 from msgspec.structs import replace
 
 from penncloud.platform.dns.lookups import DnsClient
+from penncloud.platform.scheduling.long_bytes import stream_of
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR
 from penncloud.services.base.migrations import DataVersion
 from penncloud.services.base.throttle import TooManyAttempts
@@ -175,6 +176,16 @@ class OtherAccountTests(FrontendCase):
             page = (await self.browser.get(f"/mail/inbox/{uid}/reply")).text
             self.assertRegex(page, rf"<option[^>]* selected[^>]*>{sender}")
 
+    async def test_a_draft_from_a_removed_alias_says_that_its_sender_has_changed(self):
+        await self.connect()
+        draft = stream_of(b"From: al@uni.test\r\n\r\nHello")
+        uid = await self.cloud.mail.drafts.save(self.cloud.mail.mailbox("ada"), draft)
+        note = "You cannot send from al@uni.test here, so ada@penncloud was chosen as the sender."
+        for aliases, is_noted in (("al@uni.test", False), ("", True)):
+            await self.save_aliases(aliases)
+            page = (await self.browser.get(f"/mail/drafts/{uid}")).text
+            self.assertEqual(note in page, is_noted)
+
     async def test_refused_aliases_stay_in_their_form(self):
         await self.connect()
         many = " ,".join(f"{number}@uni.test" for number in range(MAX_ALIASES + 1))
@@ -195,7 +206,7 @@ class OtherAccountTests(FrontendCase):
         [self.account] = await self.store.all("ada")
         await self.fetch(f"From: ann@x.test\r\nTo: {ADDRESS}, kim@x.test\r\n\r\nb\r\n".encode())
         page = (await self.browser.get("/mail/inbox/1/reply-all")).text
-        note = f"{ADDRESS} only receives mail here, so ada@penncloud was chosen as the sender."
+        note = f"You cannot send from {ADDRESS} here, so ada@penncloud was chosen as the sender."
         self.assertIn(note, page)
         form = await OpenForm.load(self.browser, "/mail/inbox/1/reply-all", "to")
         self.assertEqual((form.value("to"), form.value("cc")), ("ann@x.test, kim@x.test", ""))

@@ -4,6 +4,7 @@ from urllib.parse import urlencode
 
 from penncloud.services.mail.sharing.notes import notes_on
 from tests.edits.open_form import OpenForm
+from tests.rights.world import PASSWORD
 from tests.web.mail.delegation_case import BOX, INBOX, OUTSIDER, DelegationCase
 
 MESSAGE = f"{BOX}/folders/inbox/messages/1"
@@ -68,6 +69,49 @@ class TeamworkTests(DelegationCase):
         self.assertNotIn("ann assigned a conversation to you", self.notifications(self.bob))
         self.assertIsNone(self.bob.do(f"PUT {MESSAGE}/assignee", {"user": None}).json["assignee"])
         self.assertEqual(self.bob.ask(f'PUT {MESSAGE}/assignee {{"user": "ken"}}').status, 409)
+
+    def test_replies_inherit_the_assignee_and_each_message_can_reassign(self):
+        self.bob.do(f"PUT {MESSAGE}/assignee", {"user": "ann"})
+        self.ann.do(f"PUT {MESSAGE}/assignee", {"user": "bob"})
+        first = self.ann.do(f"GET {MESSAGE}").json["message_id"]
+        self.bob.do(f"POST {MESSAGE}/move", {"folder": "archive"})
+        reply = f"From: ken@penncloud\r\nReferences: {first}\r\nSubject: Re: Budget\r\n\r\nNow?"
+        self.ken.do(f"SMTP ken@penncloud ann@penncloud {reply}")
+        self.world.settle()
+        self.assertIn("assigned-to-bob", self.bob.ask(f"IMAP SELECT {INBOX} ; FETCH 1 FLAGS").body)
+        self.ann.do(f"IMAP APPEND Sent {{{len(reply)}+}}\r\n{reply}")
+        self.ann.do(f"PUT {BOX}/folders/sent/messages/1/assignee", {"user": "ann"})
+        self.assertNotIn("ann assigned a conversation to you", self.notifications(self.bob))
+
+    def test_an_assignment_stays_in_its_mailbox(self):
+        self.ann.do(f"PUT {MESSAGE}/assignee", {"user": "bob"})
+        self.ann.do("IMAP SELECT INBOX ; STORE 1 +FLAGS (urgent) ; MOVE 1 Shared/lab/INBOX")
+        moved = self.ann.do(f"GET {MESSAGE.replace('/ann/', '/lab/')}/teamwork").json
+        labels = self.wait(self.cloud.mail.mailbox("lab").labels())
+        self.assertEqual((moved["assignee"], [each.title for each in labels]), (None, ["Urgent"]))
+
+    def test_the_next_owner_of_a_name_has_neither_its_conversations_nor_its_notes(self):
+        self.bob.do(f"PUT {MESSAGE}/assignee", {"user": "bob"})
+        note = self.bob.do(f"POST {MESSAGE}/notes", {"text": "a"}).json["id"]
+        self.wait(self.cloud.deletions.start("bob", actor="admin", erase_now=True))
+        self.wait(self.cloud.deletions.complete("bob"))
+        self.world.admin.do("POST /api/v1/deletions/bob/release", {})
+        self.world.admin.do("POST /api/v1/users", {"name": "bob", "password": PASSWORD})
+        self.world.log_in("bob", "bob")
+        bob = self.world.clients["bob"]
+        self.grant()
+        found = bob.do(f"GET {MESSAGE}/teamwork").json
+        [action] = self.ann.items("/mail/delegate-actions", "actions")
+        names = [found["assignee"], found["notes"][0]["author"], action["user"]]
+        self.assertEqual(names, ["bob (former member)"] * 3)
+        self.assertEqual(bob.ask(f"DELETE {MESSAGE}/notes/{note}").status, 403)
+        self.assertNotIn("Delete note", bob.get("/mail/@ann/inbox/1"))
+        assigned = self.ann.do(f"PUT {MESSAGE}/assignee", {"user": "bob"}).json
+        self.assertEqual(assigned["assignee"], "bob")
+        self.assertIn("ann assigned a conversation to you", self.notifications(bob))
+        self.assertIn("Budget", bob.get("/mail/@ann/search?q=label:@bob"))
+        titles = [each.title for each in self.wait(self.mailbox.labels())]
+        self.assertEqual(titles, ["@bob (former member)", "@bob"])
 
     def test_a_personal_mailbox_has_no_panel(self):
         self.assertIn('id="teamwork"', self.ann.get("/mail/inbox/1"))

@@ -57,6 +57,7 @@ from penncloud.services.mail.settings.mail_settings import (
     Vacation,
     read_settings,
 )
+from penncloud.services.mail.sharing.teamwork import inherited_assignment
 from penncloud.services.mail.sorting.answers import category_in
 from penncloud.services.mail.sorting.muting import apply_muting
 from penncloud.services.mail.storage.bodies import Bodies, MessageExpired, NoSuchMessage
@@ -315,6 +316,9 @@ class LocalDelivery:
             self.mailbox(owner), self.addresses, entry.summary
         ):
             entry = evolve(entry, flags=entry.flags | {KEYWORDS[MUTED]})
+        if sorting.has_assigned:
+            assignment = await inherited_assignment(self.mailbox(owner), entry.summary)
+            entry = evolve(entry, flags=entry.flags | assignment)
         forwarding = (
             await self._forwarding(owner, settings, actions) if arrival.may_forward else None
         )

@@ -9,7 +9,6 @@ from typing import Final, Literal
 from penncloud.platform.stored import Stored
 from penncloud.services.base.records import (
     HEX,
-    AccountKey,
     Identity,
     ReadOnlyRow,
     json_of,
@@ -47,7 +46,7 @@ class DelegateAction(Stored, frozen=True):
     """
 
     time: float
-    user: AccountKey
+    user: Identity
     kind: ActionKind
     folder: str
     count: int
@@ -55,7 +54,7 @@ class DelegateAction(Stored, frozen=True):
 
     @classmethod
     def of(
-        cls, time: float, user: str, kind: ActionKind, folder: str, subjects: Collection[str]
+        cls, time: float, user: Identity, kind: ActionKind, folder: str, subjects: Collection[str]
     ) -> DelegateAction:
         logged = list(islice(subjects, _LOGGED_SUBJECTS))
         return cls(

@@ -156,7 +156,9 @@ class MailboxRow(ReadOnlyRow, Generic[Checked]):
     async def log_action(self, kind: ActionKind, folder_id: str, subjects: Collection[str]) -> None:
         """Log what a delegate has done to the messages with these subjects. Others are not logged."""
         if self.delegate is not None and subjects:
-            action = DelegateAction.of(self.now(), self.delegate.user, kind, folder_id, subjects)
+            action = DelegateAction.of(
+                self.now(), self.delegate.identity, kind, folder_id, subjects
+            )
             with suppress(Conflict):  # The mailbox has been closed.
                 await self._row.mutate([_IF_OPEN, DELEGATE_ACTIONS.append(action)])
 

@@ -94,7 +94,7 @@ VACATION_FIELDS: Final = Fields(Vacation, BadRule)
 
 
 class Sorting(Stored, frozen=True, omit_defaults=True):
-    """A mailbox's settings for inbox categories and muted threads.
+    """A mailbox's settings for inbox categories, and for what replies inherit from their threads.
 
     `senders` has the categories that the user has chosen for senders, oldest first.
     """
@@ -102,6 +102,7 @@ class Sorting(Stored, frozen=True, omit_defaults=True):
     has_categories: bool = False
     senders: dict[str, Category] = {}
     has_muted: bool = False  # at any time
+    has_assigned: bool = False  # a conversation, at any time
 
     @property
     def inbox_view(self) -> str:

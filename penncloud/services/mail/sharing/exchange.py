@@ -26,7 +26,7 @@ from penncloud.services.mail.mailbox.keywords import label_keywords
 from penncloud.services.mail.mailbox.labels import labels_among
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.mailbox.marks import filed
-from penncloud.services.mail.sharing.teamwork import without_names
+from penncloud.services.mail.sharing.teamwork import without_assignee, without_names
 from penncloud.services.mail.storage.bodies import NoSuchMessage
 
 
@@ -130,7 +130,7 @@ class MessageTransfer:
         await target.mailbox.folder_list.conditions(target.id)
         new_uids: dict[int, int] = {}
         async for known, entry in source.mailbox.messages(source.id, uids):
-            flags = known.flags
+            flags = without_assignee(known.flags)
             if move and move.adapts_flags:
                 flags = filed(flags, source.id, target.id, is_undo=move.operation == UNDO)
             if label_keywords(flags):

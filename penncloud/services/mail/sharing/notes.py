@@ -14,8 +14,9 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import tr
 from penncloud.platform.stored import Stored
 from penncloud.services.base.concurrency import retry_on_conflict
-from penncloud.services.base.records import TEXT, AccountKey, json_of
+from penncloud.services.base.records import TEXT, Identity, json_of
 from penncloud.services.base.rights import Edit, NotAllowed, Read
+from penncloud.services.identity.accounts import find_identity
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS, THREADS
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 
@@ -26,7 +27,7 @@ _ID: Final = re.compile(r"[\w.-]{1,100}", re.ASCII)
 
 class InternalNote(Stored, frozen=True):
     id: str
-    author: AccountKey
+    author: Identity
     time: float  # Unix seconds
     text: str
 
@@ -63,7 +64,9 @@ async def add_note(
         return earlier
     if len(existing) >= MAX_NOTES:
         raise BadNote(tr("a conversation can have at most {limit} notes", limit=MAX_NOTES))
-    note = InternalNote(id_, author, mailbox.row.now(), text)
+    note = InternalNote(
+        id_, await find_identity(mailbox.row.table, author), mailbox.row.now(), text
+    )
     await mailbox.row.change([column.if_missing(), column.put(note)])
     return note
 
@@ -73,7 +76,7 @@ async def delete_note(mailbox: Mailbox[Edit], thread: str, id_: str, user: str) 
     note = await mailbox.row.get(NOTES[thread, id_]) if is_id(id_) else None
     if note is None:
         return
-    if user not in (note.author, mailbox.name):
+    if user != mailbox.name and note.author != await find_identity(mailbox.row.table, user):
         raise NotAllowed(tr("you can only delete your own notes"))
     await mailbox.row.write([NOTES[thread, id_].delete()])
 

@@ -14,16 +14,19 @@ from typing import Final
 
 from attrs import evolve
 
-from penncloud.services.base.rights import Edit
+from penncloud.services.base.rights import Edit, Read
 from penncloud.services.mail.mailbox.additions import NewEntry
 from penncloud.services.mail.mailbox.cells import ANSWERED, FORWARDED, MessageFlags, ReferenceKind
 from penncloud.services.mail.mailbox.delegates import DELEGATES
 from penncloud.services.mail.mailbox.folders import SENT
 from penncloud.services.mail.mailbox.mailbox import Mailbox
 from penncloud.services.mail.mailbox.row import MailboxClosed
+from penncloud.services.mail.mailbox.threads import Threads
 from penncloud.services.mail.message.summary import Summary
+from penncloud.services.mail.sorting.muting import flags_in_thread
 
 ANSWERED_BY: Final = "$answered-by-"
+ASSIGNED_TO: Final = "assigned-to-"  # a label, see `mail.assignments`
 SENT_BY: Final = "$sent-by-"
 _SCHEDULED_REPLY: Final = "$reply-scheduled-"  # followed by UNIXTIME-by-NAME
 _SCHEDULED_REPLY_PARTS: Final = re.compile(rf"{re.escape(_SCHEDULED_REPLY)}([0-9]{{1,10}})-by-(.+)")
@@ -58,6 +61,20 @@ def changed_by_member(old: frozenset[str], new: frozenset[str], user: str) -> fr
 
 def without_names(flags: frozenset[str]) -> frozenset[str]:
     return flags - _names(flags)
+
+
+def without_assignee(flags: frozenset[str]) -> frozenset[str]:
+    return frozenset(each for each in flags if not each.lower().startswith(ASSIGNED_TO))
+
+
+async def inherited_assignment(mailbox: Mailbox[Read], summary: Summary) -> frozenset[str]:
+    """Return the keyword with the assignee of the conversation that a new message continues, if any."""
+    if summary.in_reply_to or summary.references:
+        thread = (await Threads.of(mailbox.row, [summary])).thread_of(summary, "")
+        async for flags in flags_in_thread(mailbox, thread, summary.subject):
+            if assignment := flags - without_assignee(flags):
+                return assignment
+    return frozenset()
 
 
 def _names(flags: frozenset[str]) -> frozenset[str]:

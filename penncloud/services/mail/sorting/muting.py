@@ -5,7 +5,7 @@ A reply to the user alone unmutes its conversation.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import AsyncIterator, Iterable
 from typing import Final
 
 from penncloud.services.base.rights import Edit, Read
@@ -77,7 +77,16 @@ async def _reaches_only(owner: str, addresses: LocalAddresses, address: Address)
 
 
 async def _is_muted(mailbox: Mailbox[Read], thread: str, subject: str) -> bool:
-    """Return whether a thread is muted. Old threads can have several topics, so the topic has to match."""
+    async for flags in flags_in_thread(mailbox, thread, subject):
+        if KEYWORDS[MUTED] in flags:
+            return True
+    return False
+
+
+async def flags_in_thread(
+    mailbox: Mailbox[Read], thread: str, subject: str
+) -> AsyncIterator[frozenset[str]]:
+    """Yield the flags from which a reply inherits. Old threads can have several topics, which must match."""
     places = await mailbox.row.page(THREADS.under(thread), _MAX_EXAMINED)
     keys = set(places.keys())
     if places.more:
@@ -85,11 +94,8 @@ async def _is_muted(mailbox: Mailbox[Read], thread: str, subject: str) -> bool:
         keys.update(last.keys())
     for folder_id, uids in _by_folder(sorted(keys)).items():
         for each in await mailbox.get_many(folder_id, uids):
-            if KEYWORDS[MUTED] not in each.flags:
-                continue
             if not topic_of(subject) or is_same_topic(subject, each.entry.subject):
-                return True
-    return False
+                yield each.flags
 
 
 def _by_folder(places: Iterable[tuple[str, int]]) -> dict[str, list[int]]:
