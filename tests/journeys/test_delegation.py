@@ -20,6 +20,7 @@ class DelegationJourney(MailCase):
         settings.get_by_label("Last day").fill(str(datetime.now(UTC).date() + timedelta(days=7)))
         settings.get_by_role("button", name="Give access").click()
         expect(settings.get_by_role("button", name="End access")).to_be_visible()
+        expect(settings.get_by_text("Saved.")).to_be_visible()
 
         page = delegate.page
         page.goto(self.origin(delegate) + "/mail")
@@ -38,6 +39,7 @@ class DelegationJourney(MailCase):
 
         settings.reload()
         expect(settings.get_by_role("main")).to_contain_text("dagfinn read:")
+        expect(settings.get_by_text("Saved.")).to_have_count(0)
         self.check_page(owner)
         page.goto(self.origin(delegate) + "/mail/@ortrud")
         with delegate.ignoring("404"):

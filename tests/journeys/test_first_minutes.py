@@ -12,7 +12,7 @@ from tests.journeys.scriptless import (
 from tests.tiers import second_tier
 from tests.web.mail.sample_messages import MBOX
 
-# Shows the longest count everywhere, and returns those that cover a symbol or leave the window.
+# Shows the longest count everywhere, and returns those that cover a symbol or leave the window or the rail.
 _MISPLACED_COUNTS = """() => {
   const counts = [...document.querySelectorAll(":is(.bar, .apps) [data-count]")];
   counts.forEach((each) => Object.assign(each, {hidden: false, textContent: "99+"}));
@@ -20,7 +20,8 @@ _MISPLACED_COUNTS = """() => {
   const overlap = (a, b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
   return counts.filter((each) => {
     const box = each.getBoundingClientRect();
-    return box.top < 0 || box.right > innerWidth
+    const rail = each.closest(".apps")?.getBoundingClientRect();
+    return box.top < 0 || box.right > Math.min(innerWidth, rail?.right ?? Infinity)
       || symbols.some((symbol) => overlap(box, symbol.getBoundingClientRect()));
   }).map((each) => each.dataset.count);
 }"""

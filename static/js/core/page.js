@@ -22,6 +22,11 @@ import "./restored-forms.js";
 import { localizeTimes, reportTimeZone } from "./times.js";
 
 localizeTimes();
+// The URL still asks for the confirmation after a reload. It stays, because it can also choose the page's section.
+const arrival = /** @type {PerformanceNavigationTiming | undefined} */ (performance.getEntriesByType("navigation")[0]);
+if (["reload", "back_forward"].includes(arrival?.type ?? "") && /[?&](done|saved)=/.test(location.search)) {
+  document.querySelector("p.done")?.remove();
+}
 adoptNotice(document.querySelector(".done:not([hidden], [hidden] *, .unscripted)"));
 // Already on the login page, so that the first page after it has the right times.
 if (userName || document.body.classList.contains("logged-out")) {
