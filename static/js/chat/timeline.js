@@ -177,6 +177,8 @@ export class Timeline {
 
   #followFeed() {
     this.#feed.addEventListener("changes", ({ detail: changes }) => {
+      // The log must not keep a text that has been deleted or edited.
+      changes.forEach(({ id }) => this.#log.querySelector(`[data-announced="${id}"]`)?.remove());
       this.#lists.forEach((list) => list.apply(changes));
       for (const { author } of changes.filter((each) => each.is_new)) {
         document.dispatchEvent(new CustomEvent("chat-message", { detail: { author } }));
@@ -186,7 +188,10 @@ export class Timeline {
         attempt(() => this.#panel.refreshPins());
       }
     });
-    this.#feed.addEventListener("reset", () => this.#lists.forEach((list) => list.reload()));
+    this.#feed.addEventListener("reset", () => {
+      this.#log.replaceChildren();
+      this.#lists.forEach((list) => list.reload());
+    });
     this.#panel.addEventListener("load", () => {
       this.#adoptThread();
       // The feed has moved on while the panel was loaded.
@@ -351,12 +356,18 @@ export class Timeline {
     }
   }
 
+  get #log() {
+    return this.#root.querySelector("[data-announcements]");
+  }
+
   /** Tell screen readers of a new message. The list itself is silent, because it also grows by old ones. */
   #announce(message) {
-    const log = this.#root.querySelector("[data-announcements]");
+    const log = this.#log;
     if (!message.matches(".is-own")) {
       const [author, text] = [".author", ".message-content"].map((part) => message.querySelector(part).textContent.trim());
-      log.append(Object.assign(document.createElement("p"), { textContent: `${author}: ${text}` }));
+      const line = Object.assign(document.createElement("p"), { textContent: `${author}: ${text}` });
+      line.dataset.announced = message.dataset.id;
+      log.append(line);
     }
     if (log.children.length > MAX_ANNOUNCED) {
       log.firstElementChild.remove();

@@ -67,6 +67,7 @@ test("each one sees at once what the other one writes and changes, also after a 
   await carl.press("Enter");
   await eventually(async () => assert.match(textOf(await message(dora, "is warm")), /\(edited\)/));
   await carl.hasFocus(FIELD);
+  await dora.shows("[role=log] p", []);
 
   await pressOnLast(dora, "t");
   await post(dora, "Which one?", ".side-panel");
@@ -96,6 +97,7 @@ test("each one sees at once what the other one writes and changes, also after a 
   await choose(carl, "second", "Delete");
   await carl.reload();
   await Promise.all([carl, dora].map((tab) => tab.shows(TEXTS, ["joined", "The freezer is warm", "first"])));
+  await dora.shows("[role=log] p", ["carl: first"]);
 });
 
 test("another tab sends what a closed one has left", async (t) => {
