@@ -59,6 +59,7 @@ from penncloud.services.files.table_files import TableFiles
 from penncloud.services.files.tree.audience_index import AUDIENCE_INDEX, MOVED_ROW
 from penncloud.services.files.tree.rows import CLEANUP, FILE_ROWS, INDEXING, NAME_ROWS, POINTER_ROWS
 from penncloud.services.files.waiting_edits import EditorLogs
+from penncloud.services.files.word.legacy import WordLeftovers
 from penncloud.services.files.word.rows import SESSIONS
 from penncloud.services.files.word.service import WordDocuments
 from penncloud.services.previews.renderer import Renderer
@@ -132,10 +133,11 @@ class FilesFeature(Feature):
         return FileNotifications(self.files, requests)
 
     def offers(self) -> Sequence[object]:
+        leftovers = WordLeftovers(self.documents, self.word.word_files)
         return (
             AudienceDocuments(self._trees),
             SheetHistoryDeletion(self.documents),
-            EditorLogs(self.documents, self.sheets),
+            EditorLogs(self.documents, self.sheets, leftovers),
             self._links,
             GivenFiles(self._common, self._trees),
             FileFinder(self._table, self.files),

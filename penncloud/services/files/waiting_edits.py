@@ -25,6 +25,7 @@ from penncloud.services.files.sheets.rows import SHEET, TIP, SheetHead, Tip
 from penncloud.services.files.sheets.service import Sheets
 from penncloud.services.files.tree.entries import Entry, NoSuchEntry
 from penncloud.services.files.tree.tree import Tree
+from penncloud.services.files.word.legacy import WordLeftovers
 from penncloud.services.files.writing.script_values import ScriptValues
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.sheets.model import Dialect
@@ -46,11 +47,13 @@ class EditorLogs(WaitingEdits, EditWriter, ScriptValues):
 
     _documents: Documents
     _sheets: Sheets
+    _word_leftovers: WordLeftovers
 
     async def save(self, tree: Tree[Read], entry: Entry, *, is_copy: bool = False) -> None:
         documents: dict[str, Entry] = {}
         async for page in files_with_documents(tree, [entry]):
-            await gather_limited(FILES_AT_ONCE, (self._save(page[each], each) for each in page))
+            saves = (self._save(tree.user, page[each], each) for each in page)
+            await gather_limited(FILES_AT_ONCE, saves)
             documents |= page
         if entry.is_folder and not is_copy:
             await PastedPictures(self._documents).set_aside_removed(tree.user, entry.id, documents)
@@ -89,10 +92,11 @@ class EditorLogs(WaitingEdits, EditWriter, ScriptValues):
                 head = (await self._documents.save(document_id)).head
         return head.codec if head and head.etag == file.etag else ""
 
-    async def _save(self, file: Entry, document_id: str) -> None:
+    async def _save(self, owner: str, file: Entry, document_id: str) -> None:
         # After these errors, the file has been replaced or deleted.
         with suppress(NotEditable, NoSuchEntry):
-            if not await self._try_to_save(file, document_id):
+            is_clean = await self._word_leftovers.remove(owner, file, document_id)
+            if not is_clean or not await self._try_to_save(file, document_id):
                 raise CannotShare(
                     tr(
                         "the latest edits of “{name}” cannot be written to the file yet; free some"

@@ -22,7 +22,6 @@ from penncloud.services.migrations.files_transfers import (
     end_exposing_links,
     pass_on_abandoned_folders,
 )
-from penncloud.services.migrations.files_word import WORD_LEFTOVERS, WordLeftovers
 
 # The data versions since which these cells are complete.
 _COUNTED: Final = 3
@@ -36,11 +35,6 @@ class FilesConverter(Converter):
     @cached_property
     def _trees(self) -> Trees:
         return self._common.feature(FilesFeature).files.trees
-
-    @cached_property
-    def _word_leftovers(self) -> WordLeftovers:
-        word_files = self._common.feature(FilesFeature).word.word_files
-        return WordLeftovers(self._common, self._trees, word_files)
 
     async def convert_old_owner(self, owner: str, version: int) -> None:
         table, tree = self._common.table, self._trees.as_owner(owner)
@@ -63,12 +57,8 @@ class FilesConverter(Converter):
         steps.append(partial(take_over_namesake, tree))
         await run_steps(*steps)
 
-    async def convert_finalized(self, owner: str) -> None:
-        await self._word_leftovers.clean(owner)
-
     def jobs(self) -> Mapping[JobKind, Handler]:
         return {
             EARLIER_TRANSFERS: partial(end_exposing_links, self._trees),
             ABANDONED_FOLDERS: partial(pass_on_abandoned_folders, self._trees),
-            WORD_LEFTOVERS: self._word_leftovers.run,
         }

@@ -4,6 +4,7 @@
 - `locking`: one tab edits at a time, and holds the file's WebDAV lock meanwhile
 - `saving`: checks the whole file that a tab sends, and stores it without overwriting others' changes
 - `notifications`: notifies the owner if changes exist only in a previous version
+- `legacy`: removes the deleted content that an earlier release has left in a file
 - `rows`: what is stored about an editing session
 
 A Word file has a `documents.access.Document` without a text, for its rights and its lasting id.

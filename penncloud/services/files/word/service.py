@@ -36,6 +36,7 @@ from penncloud.services.files.tree.entries import (
     if_exists,
 )
 from penncloud.services.files.tree.tree import Tree
+from penncloud.services.files.word.legacy import note_cleaned
 from penncloud.services.files.word.locking import FileLock, token_of
 from penncloud.services.files.word.notifications import notify_owners
 from penncloud.services.files.word.rows import Session
@@ -182,6 +183,8 @@ class WordDocuments:
                 )
                 is_locked = lock is not None and lock.token != token_of(save.tab_id)
                 session, etag = await saver.run(is_locked=is_locked)
+                if etag:
+                    await note_cleaned(self._documents.row(document.id), etag)
                 await notify_owners(self._trees.storage.common, editable, session)
                 return await self._receipt(editable, key, session, etag)
         raise Unavailable("the file keeps changing")
