@@ -9,7 +9,9 @@ from urllib.parse import urlencode
 from PIL import ExifTags, Image
 
 from penncloud.services.files.contents.photo_sizes import PHOTO_SIZE_ROWS
+from penncloud.services.files.home.sorting import list_sorted
 from penncloud.store.table import scan_all
+from tests.harness.costs import count_reads
 from tests.harness.jobs import run_due_jobs
 from tests.web.files.case import HTML, MIDNIGHT, TermsCase, address
 
@@ -124,6 +126,61 @@ class GalleryTests(FindingCase):
             names += [each["name"] for each in page["entries"]]
             query |= {"cursor": page["cursor"], "sort": page["sort"]}
         self.assertEqual((tuple(names), query["cursor"]), (self.TAKEN, ""))
+
+    async def pages_of(self, path, limit, user="ann", **options):
+        home, names, cursor = self.cloud.files.home(user), [], None
+        folder = await home.resolve(path)
+        while not names or cursor:
+            page = await list_sorted(
+                home, folder.id, "taken", cursor=cursor, limit=limit, **options
+            )
+            names += [each.name for each in page.entries]
+            cursor = page.cursor
+        return names
+
+    async def test_pages_have_subfolders_first_and_equal_times_by_name(self):
+        await self.dav("ann", 201, "MKCOL", "trip/raw")
+        for name in ("e10.mp4", "e9.mp4", ".DS_Store"):
+            await self.put(f"trip/{name}", days_ago=450)
+        await self.run_jobs()
+        for limit in (1, 2, 7):
+            self.assertEqual(
+                await self.pages_of(["trip"], limit),
+                ["raw", "b.jpg", "d.jpg", "e9.mp4", "e10.mp4", "c.jpg", "a.jpg"],
+            )
+            self.assertEqual(
+                await self.pages_of(["trip"], limit, descending=True, with_hidden=True),
+                ["raw", "a.jpg", "c.jpg", ".DS_Store", "e9.mp4", "e10.mp4", "d.jpg", "b.jpg"],
+            )
+
+    async def test_order_follows_changes_of_files_and_shares(self):
+        await self.put("own.txt", days_ago=450, user="bob")
+        for name in ("c.jpg", "d.jpg"):
+            await self.api("ann").call(
+                "POST", "/shares", {"path": f"/trip/{name}", "recipient": "bob"}
+            )
+        self.assertEqual((await self.pages_of([], 1, "bob"))[-3:], ["d.jpg", "own.txt", "c.jpg"])
+        self.assertEqual(tuple(await self.pages_of(["trip"], 1)), self.TAKEN)
+        await self.dav("ann", 204, "DELETE", "trip/d.jpg")
+        await self.put("trip/e.jpg", photo("1990:01:01 00:00:00"))
+        self.assertEqual(await self.pages_of(["trip"], 1), ["b.jpg", "c.jpg", "a.jpg", "e.jpg"])
+        await self.run_jobs()
+        self.assertEqual(await self.pages_of(["trip"], 1), ["e.jpg", "b.jpg", "c.jpg", "a.jpg"])
+        self.assertEqual((await self.pages_of([], 1, "bob"))[-2:], ["own.txt", "c.jpg"])
+
+    async def test_later_pages_cost_the_same_in_a_larger_gallery(self):
+        home, costs = self.cloud.files.home("ann"), []
+        folder = await home.resolve(["trip"])
+        for numbers in range(4), range(4, 20):
+            for number in numbers:
+                await self.put(f"trip/{number}.mp4")
+            cursor = None
+            for _ in range(3):
+                reads = count_reads(self.table, b"")
+                page = await list_sorted(home, folder.id, "taken", cursor=cursor, limit=2)
+                cursor = page.cursor
+            costs.append(dict(reads))
+        self.assertEqual(costs[0], costs[1])
 
     async def test_photos_that_the_previous_release_has_measured_are_read_again(self):
         row = PHOTO_SIZE_ROWS.row("ann")

@@ -2,7 +2,8 @@
 
 A page of a large folder reads its range of the `index`, and then its own entries. The sizes and times of
 subfolders and of files that others share are not in the index, so a page by size or time reads all of these.
-The times at which photos were taken are in no index either, so a page in that order reads the whole folder.
+The times at which photos were taken are not in it either. That order is made from the whole folder, and
+cached until the owner's files change.
 
 The index has one order for all languages. Only folders up to `MAX_COLLATED` follow the reader's alphabet.
 """
@@ -10,8 +11,10 @@ The index has one order for all languages. Only folders up to `MAX_COLLATED` fol
 from __future__ import annotations
 
 import heapq
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from bisect import bisect_right
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final, Literal, NamedTuple
 
 import msgspec
@@ -45,7 +48,7 @@ from penncloud.services.files.tree.index import (
 )
 from penncloud.services.files.tree.lookups import read_entries
 from penncloud.services.files.tree.temporary_names import is_finder_name
-from penncloud.services.files.tree.tree import Listing
+from penncloud.services.files.tree.tree import Listing, Storage, Tree
 from penncloud.services.formats import base64url
 from penncloud.services.formats.collation import is_collated, name_order
 
@@ -78,6 +81,10 @@ class _Position(NamedTuple):
     key: bytes
 
 
+# Returns up to so many positions after one, and whether more may follow.
+_Following = Callable[[_Position | None, int], Awaitable[tuple[list[_Position], bool]]]
+
+
 async def list_sorted(
     home: Home,
     folder_id: str,
@@ -95,6 +102,7 @@ async def list_sorted(
     shows: _Filter = (lambda _: True) if with_hidden else is_shown
     place = await home.places.place(folder_id)
     return await _Page(
+        storage=home.places.trees.direct.storage,
         places=home.places,
         place=place,
         order="modified" if order == "taken" else order,
@@ -112,6 +120,7 @@ async def list_for_visitor(
     """Like `list_sorted`, for a folder that a link leads to."""
     place = Place(opened.tree, folder.id, right=Right.READ)
     return await _Page(
+        storage=opened.tree.storage,
         places=None,
         place=place,
         order="modified" if order == "taken" else order,
@@ -132,6 +141,7 @@ def is_shown(entry: Entry | Location) -> bool:
 class _Page:
     """The first `_limit` entries of a sorted folder after `_cursor`."""
 
+    _storage: Storage  # outlives the request, because it is part of a cache key
     _places: Places | None  # None for a visitor, with whom nobody shares
     _place: Place[Read]
     _order: Order
@@ -143,13 +153,12 @@ class _Page:
     # The first entries that have been read, in their order. One more tells that there is another page.
     _chosen: list[tuple[_Position, Entry]] = field(factory=list)
     _collate: Callable[[str], bytes] | None = None
-    _times_taken: dict[str, int] = field(factory=dict)  # by id
 
     async def read(self) -> Listing:
         place, cursor = self._place, self._cursor
-        if self._prefers_time_taken:
-            with suppress(TooManyToSort):
-                return await self._read_by_time_taken()
+        if self._prefers_time_taken and (keys := await self._keys_by_time_taken()) is not None:
+            await self._read_with_index(partial(self._following_in, keys))
+            return self._listing()
         if cursor is None:
             # Most folders fit on one page, which then takes one request.
             collate = name_order() if is_collated() else None
@@ -164,7 +173,8 @@ class _Page:
             self._collate = name_order()
             await self._read_all(None)
             return self._listing()
-        await self._read_with_index()
+        index = ordered(place.folder_id, self._order)
+        await self._read_with_index(partial(self._following, "file", index))
         return self._listing()
 
     async def _seen(self, entries: Sequence[Entry | None]) -> Sequence[Entry | None]:
@@ -181,55 +191,46 @@ class _Page:
 
     async def _read_all(self, kind: Kind | None) -> None:
         """Read all entries of a kind, or of both. Raises TooManyToSort."""
-        async for block in self._blocks(kind, MAX_SORTED):
+        async for block in _blocks(self._place.tree, self._place.folder_id, kind, MAX_SORTED):
             await self._add(block)
 
-    async def _read_by_time_taken(self) -> Listing:
-        """Raises TooManyToSort."""
-        blocks = [each async for each in self._blocks(None, MAX_BY_TIME_TAKEN)]
-        measured, is_complete = PhotoSizes(self._place.tree), True
-        for block in blocks:
-            photos = [each for each in block if each.is_own_file and is_photo(each)]
-            self._times_taken = await measured.times_taken(photos)
-            is_complete &= len(self._times_taken) == len(photos)
-            await self._add(block)
-        if not is_complete:
-            await measured.report_missing()
-        return self._listing()
+    async def _keys_by_time_taken(self) -> list[bytes] | None:
+        folder = self._place.tree.user, self._place.folder_id
+        [packed] = await self._storage.common.reads.map(
+            _index_by_time_taken, [folder], self._storage, self._descending
+        )
+        return msgspec.msgpack.decode(packed, type=list[bytes]) if packed else None
 
-    async def _blocks(self, kind: Kind | None, limit: int) -> AsyncIterator[Sequence[Entry]]:
-        """Yield all entries of a kind, or of both. Raises TooManyToSort after `limit` of them."""
-        cursor, count = None, 0
-        while True:
-            block = await self._place.tree.list(self._place.folder_id, cursor, _BLOCK_ENTRIES, kind)
-            count += len(block.entries)
-            if count > limit:
-                raise TooManyToSort
-            yield block.entries
-            cursor = block.cursor
-            if cursor is None:
-                return
+    async def _following_in(
+        self, keys: Sequence[bytes], start: _Position | None, count: int
+    ) -> tuple[list[_Position], bool]:
+        """Like `_following`, for an index of files that is in memory, and in the requested order."""
+        first = 0
+        if start is not None:
+            first = bisect_right(keys, self._rank(start), key=lambda x: self._rank(_numbered(x)))
+        return list(map(_numbered, keys[first : first + count])), first + count < len(keys)
 
-    async def _read_with_index(self) -> None:
+    async def _read_with_index(self, following_files: _Following) -> None:
         folder_id, start = self._place.folder_id, _decode(self._cursor)
         if start is None or not start.is_file:
             if self._order == "name":
-                await self._read_index("folder", ordered(folder_id, "d"), start)
+                following = partial(self._following, "folder", ordered(folder_id, "d"))
+                await self._read_index("folder", following, start)
             else:
                 await self._read_all("folder")
             start = None
-        await self._read_index("file", ordered(folder_id, self._order), start)
+        await self._read_index("file", following_files, start)
         if self._places and folder_id == ROOT and self._order != "name":
             shared = [entry for _, entry in await self._places.mounted() if not entry.is_folder]
             self._choose((self._position(entry), entry) for entry in shared)
 
-    async def _read_index(self, kind: Kind, index: Index, start: _Position | None) -> None:
+    async def _read_index(self, kind: Kind, following: _Following, start: _Position | None) -> None:
         """Fill the page from a range of the index."""
         place, has_more, hidden = self._place, True, 0
         while has_more and (count := self._limit + 1 - len(self._chosen)) > 0:
             # Hidden files come in long runs, because they have similar names and sizes.
             count = min(count + hidden, max(count, _BLOCK_ENTRIES))
-            scanned, has_more = await self._following(kind, index, start, count)
+            scanned, has_more = await following(start, count)
             positions = [
                 each
                 for each in scanned
@@ -296,8 +297,7 @@ class _Page:
     def _position(self, entry: Entry) -> _Position:
         number = b""
         if self._order != "name":
-            time_s = self._times_taken.get(entry.id) or entry.modified
-            number = number_key(entry.size if self._order == "size" else time_s)
+            number = number_key(entry.size if self._order == "size" else entry.modified)
         key = name_key(entry.name)
         if self._collate:
             # With the beginning of the key, a request without collation continues near this entry.
@@ -315,6 +315,56 @@ class _Page:
             # The zero byte puts a key behind the longer ones that begin with it.
             return is_file, b"", (key + b"\0").translate(_INVERTED)
         return is_file, number.translate(_INVERTED), key
+
+
+async def _blocks(
+    tree: Tree[Read], folder_id: str, kind: Kind | None, limit: int
+) -> AsyncIterator[Sequence[Entry]]:
+    """Yield all entries of a kind, or of both. Raises TooManyToSort after `limit` of them."""
+    cursor, count = None, 0
+    while True:
+        block = await tree.list(folder_id, cursor, _BLOCK_ENTRIES, kind)
+        count += len(block.entries)
+        if count > limit:
+            raise TooManyToSort
+        yield block.entries
+        cursor = block.cursor
+        if cursor is None:
+            return
+
+
+async def _index_by_time_taken(
+    storage: Storage, descending: bool, folder: tuple[str, str]
+) -> bytes:
+    """Return the sorted index keys of the own files in an owner's folder, or b"" if they are too many.
+
+    They are packed, because the cache would estimate the size of a list from all cells that were read.
+    """
+    owner, folder_id = folder
+    tree: Tree[Read] = Tree(storage, owner)
+    try:
+        blocks = [each async for each in _blocks(tree, folder_id, "file", MAX_BY_TIME_TAKEN)]
+    except TooManyToSort:
+        return b""
+    measured, is_complete = PhotoSizes(tree), True
+    keys = []
+    for block in blocks:
+        files = [each for each in block if each.is_own_file]
+        photos = list(filter(is_photo, files))
+        times = await measured.times_taken(photos)
+        is_complete &= len(times) == len(photos)
+        keys += [number_key(times.get(x.id) or x.modified) + name_key(x.name) for x in files]
+    if not is_complete:
+        await measured.report_missing()
+    keys.sort()
+    if descending:
+        # The sort is stable, so the names with the same time still ascend.
+        keys.sort(key=lambda each: each[:NUMBER_BYTES], reverse=True)
+    return msgspec.msgpack.encode(keys)
+
+
+def _numbered(key: bytes) -> _Position:
+    return _Position(True, key[:NUMBER_BYTES], key[NUMBER_BYTES:])
 
 
 def _encode(position: _Position) -> str:
