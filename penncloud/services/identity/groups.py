@@ -318,13 +318,21 @@ class Groups:
     async def lock(self, name: str) -> None:
         """End all access to a deleted group's data, if the group exists. It cannot be changed until `unlock`.
 
-        The group is replaced by one without members and with everything turned off.
+        The group is replaced by one without members and with everything turned off. Call `follow_lock` next,
+        but not in a request, because its work grows with the members and with their shares.
         """
         slot = await read_group(self._table, name)
         if (group := slot.value) is not None and not group.is_leaving:
             before_lock = msgspec.structs.replace(group, name="", changes=())
             locked = Group(name=name, tag=group.tag, quota=group.quota, before_lock=before_lock)
-            await self._store(name, slot.version, locked)
+            await self._write(name, slot.version, locked)
+
+    async def follow_lock(self, name: str) -> None:
+        """If a group is locked, `follow` it, which removes its items from the lists of its members."""
+        group = await find_group(self._table, name)
+        if group is not None and group.is_leaving:
+            with suppress(Unavailable):  # as in `_store`
+                await self.follow(name)
 
     @retry_on_conflict
     async def unlock(self, name: str) -> None:
@@ -426,21 +434,22 @@ class Groups:
     async def _store(
         self, name: str, version: int, group: Group | None, users: Collection[str] | None = None
     ) -> None:
-        """Write a group, or delete it if it is None. Raises Conflict unless its cell has this version.
-
-        `users`: the change concerns only their memberships and roles.
-        """
-        column = GROUPS[name]
-        change = column.delete() if group is None else _checked_put(name, group)
-        await self._jobs.mutate(
-            self._row, [column.if_version(version), change], FOLLOW_MEMBERS, name
-        )
+        """`_write` a group and `follow` it. `users`: the change concerns only their memberships and roles."""
+        await self._write(name, version, group)
         # The change is valid even if the row of a member is unavailable. The job does the rest.
         with suppress(Unavailable):
             if users is None:
                 await self.follow(name)
             else:
                 await self._follow_users(name, users)
+
+    async def _write(self, name: str, version: int, group: Group | None) -> None:
+        """Write a group, or delete it if it is None. Raises Conflict unless its cell has this version."""
+        column = GROUPS[name]
+        change = column.delete() if group is None else _checked_put(name, group)
+        await self._jobs.mutate(
+            self._row, [column.if_version(version), change], FOLLOW_MEMBERS, name
+        )
 
     async def _check_accounts(self, names: Collection[str], *, takes_guests: bool = True) -> None:
         for name in names:

@@ -575,6 +575,7 @@ class Deletions:
                 if deletion.is_kept:
                     if erase_at := await self._check_period(deletion):
                         await self._keep(deletion)
+                        await self._common.groups.follow_lock(name)
                         return erase_at
                 elif deletion.stage != "deleted":
                     await self._pass_stage(deletion)
@@ -628,6 +629,8 @@ class Deletions:
         await self._accounts.lock(name, new_owner)
         match deletion.stage:
             case "locking":
+                # The data can be erased before the job has seen the deletion as kept.
+                await self._common.groups.follow_lock(name)
                 await self._common.audit.finish(deletion.entry, "started")
                 await self._store(
                     replace(deletion, stage="transferring" if new_owner else "deleting")

@@ -22,6 +22,7 @@ from penncloud.services.identity.groups import (
 from penncloud.services.identity.rows import DELETION_ROW, TAGS, USER_ROWS
 from penncloud.store.table import Unavailable
 from penncloud.store.wire.limits import MAX_GET_RANGES, MAX_SCAN_CELLS
+from tests.harness.costs import count_reads
 from tests.harness.memory_table import READS, WRITES, MemoryTable
 from tests.services.identity.identity_case import IdentityCase
 
@@ -224,6 +225,37 @@ class LockTests(GroupCase):
         for _ in range(2):
             self.do(self.groups.unlock("lab"))
         self.assertEqual(self.stored(), replace(self.lab, changes=()))
+
+    def test_deletion_of_a_larger_group_starts_with_as_many_reads(self):
+        cloud, costs = self.cloud, []
+        for name, members in ("pair", ["ann"]), ("trio", ["ann", "bob", "carl"]):
+            self.do(cloud.groups.create(name, members=members))
+            self.do(cloud.groups.update(name, has_folder=True))
+            self.store_file(name)
+            reads = count_reads(self.table, b"files/", b"grants/", b"memberships")
+            self.do(cloud.deletions.start_group(name, actor="ann"))
+            costs.append(reads["requests"])
+        self.assertEqual(costs[0], costs[1])
+
+    def test_job_removes_a_deleted_group_from_its_members(self):
+        cloud = self.cloud
+        for name, is_erased in ("kept", False), ("erased", True):
+            self.do(cloud.groups.create(name, members=["ann"]))
+            self.do(cloud.groups.update(name, has_folder=True, has_channel=True))
+            self.store_file(name)
+            self.do(cloud.deletions.start_group(name, actor="ann"))
+            self.assertEqual(self.do(cloud.groups.of("ann")), ["lab"])
+            self.assertEqual(self.do(cloud.files.home("ann").places.mounted()), [])
+            if is_erased:
+                self.do(cloud.deletions.erase(name, actor="ann"))
+            self.do(cloud.deletions.complete(name))
+            self.assertEqual(self.do(cloud.groups.candidates("ann")), ["lab"])
+            self.assertEqual(self.do(cloud.files.tree("ann").mounts()), {})
+            self.assertFalse([x for x in self.table.rows()[b"chat-lists/ann"] if b"in/" in x])
+
+    def store_file(self, group):
+        home = self.cloud.files.home("ann")
+        self.do(home.create_file(self.do(home.resolve([group])).id, "plan.txt", b"x"))
 
     def test_user_who_is_deleted_meanwhile_does_not_return(self):
         self.do(self.groups.lock("lab"))
