@@ -5,6 +5,7 @@ from functools import partial
 
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.services.files.home.favourites import Favourites
 from penncloud.services.files.tree.entries import ROOT
 from tests.cells.scenario import receive, world
 from tests.harness.costs import count_reads
@@ -30,6 +31,7 @@ _PAGES = (
     "GET /api/v1/chat/memberships",
     "GET /api/v1/shares",
     "GET /file/templates",
+    "GET /file/starred",
     "GET /file/storage",
     "GET /trash?part=calendars",
     "GET /trash?part=contacts",
@@ -47,6 +49,9 @@ class GroupsAndSharesTests(SynchronousTestCase):
         self.cloud = self.servers.cloud
         self.send = partial(world().send, servers=self.servers, headers={"depth": "0"})
         self.changes = 0
+        files = self.cloud.files
+        starred = self.servers.wait(files.home(OWNER).create_file(ROOT, "starred.txt", b""))
+        self.servers.wait(Favourites(files.as_owner(OWNER)).mark(starred, is_favourite=True))
 
     def add_group(self, number):
         group = {"name": f"team{number}", "members": [OWNER, COLLEAGUE]}
@@ -114,6 +119,28 @@ class GroupsAndSharesTests(SynchronousTestCase):
         reads = count_reads(self.servers.table, b"memberships")
         self.send(OWNER, "GET /file/shared-with-me")
         self.assertEqual(reads["cells"], 0)
+
+    def test_calendars_of_one_sharer_are_checked_together(self):
+        def add(number):
+            calendar = self.send(COLLEAGUE, f'POST /api/v1/calendars {{"title": "{number}"}}').json
+            share = f"/api/v1/calendars/{calendar['key']}/shares/{OWNER}"
+            self.send(COLLEAGUE, f'PUT {share} {{"right": "read"}}')
+
+        def change():
+            self.send(COLLEAGUE, f'PATCH /api/v1/calendars/default {{"title": "{self.changes}"}}')
+
+        self.check(add, ["GET /api/v1/calendars", "GET /notifications/state"], change)
+
+    def test_shares_of_one_file_are_read_without_the_others(self):
+        files, counts = self.cloud.files, []
+        for numbers in range(2), range(2, 10):
+            for number in numbers:
+                folder = self.servers.wait(files.home(OWNER).create_folder(ROOT, f"{number}"))
+                self.servers.wait(files.shares(OWNER).share(folder, COLLEAGUE, can_edit=False))
+            reads = count_reads(self.servers.table, b"files/owner")
+            self.send(OWNER, "GET /ocs/v2.php/apps/files_sharing/api/v1/shares?path=/0")
+            counts.append(reads["cells"])
+        self.assertLessEqual(counts[1], counts[0])
 
     def test_own_share_is_found_without_reading_team_folders(self):
         self.add_group(0)

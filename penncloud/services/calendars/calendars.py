@@ -389,25 +389,31 @@ class Calendars:
         """Return the calendars of an owner that a user sees, among those with some ids, or among all."""
         owner, ids = source
         collections = [x for x in await self.collections.all(owner) if ids is None or x.id in ids]
-        return list(filter(None, await gather(self._check(user, each) for each in collections)))
+        return await self._check(user, owner, collections) if collections else []
 
     async def seen_by(self, user: str, collection: Collection) -> CalendarView[BusyTimes] | None:
         """Return another owner's calendar with a user's right, or None if the user has no access."""
-        shared = await self._check(user, collection)
-        return None if shared is None else (await self._with_personal(user, [shared]))[0]
+        shared = await self._check(user, collection.owner, [collection])
+        return (await self._with_personal(user, shared))[0] if shared else None
 
-    async def _check(self, user: str, collection: Collection) -> _SharedCalendar | None:
-        """Decide every access to a shared calendar, and what the lists of shares say about it."""
-        grants, owner = self._common.grants, collection.owner
-        right, group = await both(
-            grants.right(FEATURE, owner, collection.id, user), find_group(self._common.table, owner)
+    async def _check(
+        self, user: str, owner: str, collections: Sequence[Collection]
+    ) -> list[_SharedCalendar]:
+        """Decide every access to an owner's shared calendars, and what the lists of shares say about it."""
+        items = [item for each in collections for item in (each.id, busy_item(each))]
+        accesses, group = await both(
+            self._common.grants.accesses(FEATURE, {owner: items}, user),
+            find_group(self._common.table, owner),
         )
-        if right >= Right.EDIT:
-            right = Right.MANAGE if group and user in group.managers else Right.EDIT
-        elif not right and not await grants.right(FEATURE, owner, busy_item(collection), user):
-            return None
         is_member = group is not None and user in group.members
-        return _SharedCalendar(collection, right, bool(group), is_member)
+        shared = []
+        for collection in collections:
+            right = accesses[owner, collection.id].right
+            if right >= Right.EDIT:
+                right = Right.MANAGE if group and user in group.managers else Right.EDIT
+            if right or accesses[owner, busy_item(collection)].right:
+                shared.append(_SharedCalendar(collection, right, bool(group), is_member))
+        return shared
 
     async def _with_personal(
         self, user: str, calendars: Sequence[_SharedCalendar]

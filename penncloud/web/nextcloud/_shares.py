@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 from urllib.parse import quote
 
+from penncloud.services.base.concurrency import both
 from penncloud.services.base.rights import Read
 from penncloud.services.files.home.places import Place
 from penncloud.services.files.public_forms import names_in, path_text
@@ -70,11 +71,14 @@ class ShareRoutes(Pages):
             origin, entry = await sharing.origin(user, await self._lookup(user, path))
         except NotYours:
             return []
-        given, ids = await sharing.given([origin]), {entry.id}
-        if query.text("subfiles", "") == "true":
-            locator = Locator(self._cloud.files.tree(origin.owner))
-            locations = await locator.locations({each.access.entry_id for each in given})
-            ids = {key for key, each in locations.items() if each.folder_id == entry.id}
+        if query.text("subfiles", "") != "true":
+            shares, links = await both(sharing.shares([origin], entry.id), sharing.links([origin]))
+            links = [each for each in links if each.access.entry_id == entry.id]
+            return await self._describe_all(request, [*shares, *links])
+        given = await sharing.given([origin])
+        locator = Locator(self._cloud.files.tree(origin.owner))
+        locations = await locator.locations({each.access.entry_id for each in given})
+        ids = {key for key, each in locations.items() if each.folder_id == entry.id}
         return await self._describe_all(request, [x for x in given if x.access.entry_id in ids])
 
     async def show_inherited(self, request: WebRequest) -> list[dict[str, Any]]:

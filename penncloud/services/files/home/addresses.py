@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Collection, Sequence
+from itertools import compress
 from typing import Final, NamedTuple
 
 from penncloud.platform.i18n import tr
@@ -18,6 +19,7 @@ from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.records import MARK, TEXT, RowKind
 from penncloud.services.base.rights import Read
 from penncloud.services.files.home.places import Places
+from penncloud.services.files.home.trees import Trees
 from penncloud.services.files.tree.audience_index import find_moved
 from penncloud.services.files.tree.cells import is_id
 from penncloud.services.files.tree.document_marks import is_markdown
@@ -118,8 +120,16 @@ async def _find_in(places: Places, owner: str, entry_id: str) -> Sequence[tuple[
 async def find_ids(places: Places, ids: Collection[str]) -> Sequence[tuple[Folder, Entry]]:
     """Return the readable entries of any owner that have these ids, with their folders."""
     owners = sorted({places.own.user, *(each.owner for each in await places.sharers())})
-    found = await gather(find_readable(places, places.trees.tree(x), ids) for x in owners)
+    trees = places.trees
+    have_any = await trees.reads.map(_has_any, owners, trees.direct, frozenset(ids))
+    found = await gather(
+        find_readable(places, trees.tree(owner), ids) for owner in compress(owners, have_any)
+    )
     return [each for of_owner in found for each in of_owner]
+
+
+async def _has_any(trees: Trees, ids: frozenset[str], owner: str) -> bool:
+    return bool(await Locator(trees.tree(owner)).locations(sorted(ids)))
 
 
 async def find_readable(
