@@ -59,7 +59,7 @@ from penncloud.platform.text.typed_text import read_password
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.dns_report import Provider
 from penncloud.services.cluster.machine_invitations import MachineInvitations
-from penncloud.services.formats.addresses import BadAddress, ascii_domain
+from penncloud.services.formats.addresses import BadAddress, ascii_domain, parse_plain_address
 from penncloud.services.identity.accounts import (
     ADMIN,
     Accounts,
@@ -233,8 +233,10 @@ def _certificate_answers(
             default_hostname,
             lambda answer: _check_dns_name(answer, default_hostname),
         )
-    if not before.acme_names and email is None:
-        email = ask("Mail address for certificate notices (optional)")
+    if email is not None:
+        email = _check_addresses(email)
+    elif not before.acme_names:
+        email = ask("Mail address for certificate notices (optional)", check=_check_addresses)
     return hostname, email
 
 
@@ -336,6 +338,16 @@ def _check_dns_name(text: str, example: str) -> str:
     if not _DNS_NAME.fullmatch(name):
         raise ConfigurationError(f"“{text}” is not a full name in DNS such as {example}")
     return name
+
+
+def _check_addresses(text: str) -> str:
+    """Validate any number of email addresses, separated by commas. Raises ConfigurationError."""
+    for address in filter(None, map(str.strip, text.split(","))):
+        try:
+            parse_plain_address(address)
+        except BadAddress as error:
+            raise ConfigurationError(f"“{address}” is not an email address") from error
+    return text
 
 
 def _check_domain(layout: Layout, cluster: Cluster, domain: str) -> None:
@@ -442,6 +454,7 @@ def _configure(
         _penncloud("down", f"--data={layout.root}")
         _penncloud("install", f"--single={layout.root}")
         _start(layout)
+        print("Started the cloud as a systemd service")
 
 
 def _start(layout: Layout) -> None:

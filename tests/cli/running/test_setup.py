@@ -179,12 +179,13 @@ class SetupTests(SynchronousTestCase):
         write_configuration(self.layout, topology, [parse_setting(each) for each in settings])
         self.become_root_with_systemd()
         self.exit_code = 0
-        self.setup_cloud("club.example")
+        output = self.setup_cloud("club.example")
         self.assertIn("install", [command[3] for command in self.commands])
+        self.assertIn("Started the cloud as a systemd service", output)
 
     def test_invalid_answers(self) -> None:
         """Only the question with the invalid answer is asked again."""
-        answers = iter(["cloud", "cloud.club.example", "", "The Chair", "chair"])
+        answers = iter(["cloud", "cloud.club.example", "chair", "", "The Chair", "chair"])
         passwords = iter(["correct horse", "wrong horse", "short", "short", *["correct horse"] * 2])
         self.patch(getpass, "getpass", lambda _: next(passwords))
         self.patch(builtins, "input", lambda _: next(answers))
@@ -192,6 +193,13 @@ class SetupTests(SynchronousTestCase):
         self.assertIn("The passwords do not match", output)
         self.assertEqual(self.input, "correct horse\n")
         self.assertEqual(list(answers), [])
+
+    def test_addresses_for_certificate_notices(self) -> None:
+        """The certificate authority would refuse the order, which is long after the question."""
+        self.assertIn("is not an email address", self.setup_cloud("club.example", "--email=chair"))
+        self.assertEqual(self.commands, [])
+        self.setup_cloud("club.example", "--email=a@mail.example, b@mail.example")
+        self.assertIn("--set=cluster.acme_email=a@mail.example, b@mail.example", self.commands[0])
 
     def test_invalid_options_for_dns_and_machines_start_nothing(self) -> None:
         key = Path(self.mktemp())
