@@ -119,9 +119,11 @@ class ImportProgress(Progress, Ledger):
     Without `lists_all`, it prints a limited number of notes on what is left out on purpose.
     """
 
-    def __init__(self, *, lists_all: bool = False) -> None:
+    def __init__(
+        self, *, lists_all: bool = False, clock: Callable[[], float] = time.monotonic
+    ) -> None:
         self._max_notes = sys.maxsize if lists_all else _MAX_NOTES
-        Progress.__init__(self)
+        Progress.__init__(self, logs=True, clock=clock)
         Ledger.__init__(self)
         self._notes = 0
 

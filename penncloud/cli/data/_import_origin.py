@@ -19,6 +19,7 @@ from penncloud.services.cloud import Cloud
 from penncloud.services.formats.ledger import Kind, Tally
 from penncloud.services.formats.sources import TryLater
 from penncloud.services.identity.accounts import get_account
+from penncloud.services.identity.cloud_space import CloudSpace
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.moving.check import Check
@@ -54,7 +55,7 @@ def run_origin(
                 await origin.copy_to(Check(cloud, owner, result))
                 return result.conclude()
         with _Output(lists_all=lists_all) as output:
-            await output.survey(origin)
+            await output.survey(origin, cloud.space)
             try:
                 await origin.copy_to(Destination(cloud, owner, output))
             except QuotaExceeded:
@@ -62,7 +63,8 @@ def run_origin(
                 raise
             except StorageFull:
                 output.print(
-                    "Give the cloud more disk space, and run the command again for the rest."
+                    "Files that were only partly copied are discarded, which can free some space."
+                    " Give the cloud more disk space, and run the command again for the rest."
                 )
                 raise
             except TryLater, Unavailable:
@@ -74,7 +76,7 @@ def run_origin(
                 output.print("Nothing was found to import.")
         return FAILED if output.failures or not output.tallies else DONE
 
-    return with_cloud(arguments, run)
+    return with_cloud(arguments, run, needs_directory=True)
 
 
 class _Output(ImportProgress):
@@ -84,17 +86,24 @@ class _Output(ImportProgress):
         super().__init__(lists_all=lists_all)
         self._expected: Mapping[Kind, Amount] = {}
 
-    async def survey(self, origin: Origin) -> None:
+    async def survey(self, origin: Origin, space: CloudSpace) -> None:
         """Count the items to import, but only on a terminal, where the progress bar needs the totals."""
-        if self._is_terminal:
-            self.show("Counting what there is to import")
-            self._expected = await origin.survey()
+        if not self._is_terminal:
+            return
+        self.show("Counting what there is to import")
+        self._expected = await origin.survey()
+        size_bytes = sum(amount.size for amount in self._expected.values())
+        free_bytes = await space.free_bytes()
+        if free_bytes is not None and size_bytes > free_bytes:
+            self.print(
+                f"The source has {size_text(size_bytes)}, and the cloud has {size_text(free_bytes)} free."
+                " If what is not imported yet does not fit, the import fills the cloud and stops."
+            )
 
     def count(self, kind: Kind, step: Tally) -> None:
         super().count(kind, step)
-        if self._is_terminal:
-            tally = self.tallies[kind]
-            self.show(f"{_noun(kind)}: {tally.here:,}, {size_text(tally.size)}", self._part())
+        tally = self.tallies[kind]
+        self.show(f"{_noun(kind)}: {tally.here:,}, {size_text(tally.size)}", self._part())
 
     def print_counts(self) -> None:
         if self.unlisted_notes:
@@ -106,14 +115,14 @@ class _Output(ImportProgress):
             text += f", there already: {present:,}" if present else ""
             self.print(f"{text}, failed: {tally.failed:,}" if tally.failed else text)
 
-    def _part(self) -> float:
+    def _part(self) -> float | None:
         done = total = 0
         for kind, amount in self._expected.items():
             tally = self.tallies.get(kind, Tally())
             done += min(tally.here + tally.failed, amount.items or 0) * _ITEM_BYTES
             done += min(tally.size, amount.size)
             total += (amount.items or 0) * _ITEM_BYTES + amount.size
-        return done / total if total else 0.0
+        return done / total if total else None
 
 
 def _noun(kind: Kind) -> str:
