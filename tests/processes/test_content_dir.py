@@ -4,6 +4,8 @@ import json
 import os
 import random
 import shutil
+import subprocess
+import sys
 from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
@@ -62,6 +64,20 @@ class ContentDirTests(SynchronousTestCase):
         self.cluster.penncloud("contents", "move", str(elsewhere), "--same-disk")
         self.cluster.start()
         self.assertTrue(self.ada.download("other.jpg") == OTHER)
+
+    @second_tier
+    def test_disk_that_the_running_cloud_cannot_see(self):
+        """In some containers, a service does not get the mounts that are made after its start."""
+        if subprocess.run(["unshare", "--mount", "true"], check=False).returncode:
+            self.skipTest("mount namespaces are not available")
+        self.start()
+        mounted = ["unshare", "--mount", "sh", "-c", 'mount -t tmpfs tmpfs "$0" && exec "$@"']
+        move = ["-m", "penncloud.cli", "contents", "move", self.big, "--data", self.data]
+        done = subprocess.run(
+            [*mounted, self.big, sys.executable, *move], capture_output=True, text=True, check=False
+        )
+        self.assertIn("Restart the cloud", done.stderr)
+        self.assertTrue(self.ada.download("photo.jpg") == PHOTO)
 
     @second_tier
     def test_new_cloud_and_the_way_back(self):

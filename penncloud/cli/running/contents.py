@@ -162,6 +162,25 @@ def _check_place(arguments: argparse.Namespace, server: _Server, directory: Path
             f"{directory} is on the same disk as {cloud}, so the new disk is probably not mounted. Mount"
             " it, or add --same-disk"
         )
+    if is_new and not arguments.config and not _is_visible(directory, Layout.at(arguments.data)):
+        raise ConfigurationError(
+            f"the running cloud does not see the disk at {directory}, probably because it was mounted"
+            " after the start. Restart the cloud, and run this command again"
+        )
+
+
+def _is_visible(directory: Path, layout: Layout) -> bool:
+    """Return False if the cloud is running, and finds another disk at this path, or nothing.
+
+    A systemd service has its own mounts, and in some containers it does not get later ones.
+    """
+    if not _is_locked(Path(layout.root)):
+        return True
+    root = Path(f"/proc/{layout.agent_pid()}/root")
+    if not root.exists():  # Only root can look into some processes.
+        return True
+    seen = root / directory.resolve().relative_to("/")
+    return seen.exists() and seen.samefile(directory)
 
 
 def _require_finalized(arguments: argparse.Namespace, servers: list[_Server]) -> None:
