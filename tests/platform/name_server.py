@@ -25,7 +25,8 @@ class Network(Clock):
 
     def __init__(self) -> None:
         super().__init__()
-        self.listenUDP = reactor.listenUDP
+        self.addReader = reactor.addReader
+        self.removeReader = reactor.removeReader
         self.connectTCP = reactor.connectTCP
         self.nameResolver = reactor.nameResolver
 

@@ -6,6 +6,7 @@ from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 
 from twisted.internet.defer import CancelledError, DeferredList
+from twisted.logger import capturedLogs
 
 from penncloud.platform.dns import lookups, name_servers, resolver
 from penncloud.platform.dns.lookups import LookupFailed, NoSuchName, configured_resolver
@@ -86,6 +87,11 @@ class FailingServerTests(NameServerCase):
 
 
 class RecordTests(NameServerCase):
+    async def test_lookup_logs_nothing(self):
+        with capturedLogs() as events:
+            self.assertEqual(await self.look_up(), FOUND)
+        self.assertEqual(events, [])
+
     async def test_each_type_of_record(self):
         self.first.lines += [
             "www.x.org CNAME x.org.",

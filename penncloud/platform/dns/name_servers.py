@@ -26,12 +26,14 @@ from attrs import frozen
 from dns.asyncbackend import Backend  # type: ignore[attr-defined]
 from twisted.internet.defer import Deferred, TimeoutError
 from twisted.internet.endpoints import TCP4ClientEndpoint, TCP6ClientEndpoint, connectProtocol
-from twisted.internet.error import CannotListenError, ConnectError, ConnectingCancelledError
-from twisted.internet.protocol import DatagramProtocol, connectionDone
+from twisted.internet.error import ConnectError, ConnectingCancelledError
+from twisted.internet.interfaces import IReadDescriptor
+from twisted.internet.protocol import connectionDone
 from twisted.internet.task import deferLater
 from twisted.names.error import DNSServerError
 from twisted.protocols.basic import Int16StringReceiver
 from twisted.python.failure import Failure
+from zope.interface import implementer
 
 Address = tuple[str, int]
 
@@ -41,6 +43,7 @@ FIRST_WAIT_S: Final = 1.0
 # A server that has not responded is asked last for this time, or until it responds.
 SILENT_S: Final = 300.0
 _TCP_WAIT_S: Final = 4.0
+_MAX_DATAGRAM_BYTES: Final = 8192
 # Memory of a record, without its data.
 _RECORD_BYTES: Final = 300
 
@@ -95,7 +98,7 @@ class NameServers:
                     self._silent_until.pop(address, None)
                 elif server.was_silent:
                     self._silent_until[address] = now + SILENT_S
-                await server.close()
+                server.close()
 
 
 class _Timers(Backend):
@@ -120,7 +123,6 @@ class _Server(dns.nameserver.Do53Nameserver):
         self._deadline = deadline
         self._wait_s = FIRST_WAIT_S
         self._udp: _UdpQuery | None = None
-        self._udp_port: Any = None
 
     async def async_query(  # type: ignore[override]
         self, request: dns.message.QueryMessage, *, max_size: bool, **_: Any
@@ -147,15 +149,7 @@ class _Server(dns.nameserver.Do53Nameserver):
 
     async def _ask_by_udp(self, request: dns.message.Message, wait_s: float) -> dns.message.Message:
         if self._udp is None:
-            # Each lookup has its own random port, which makes it hard to forge responses (RFC 5452, 9.2).
-            query = _UdpQuery(request, self.address, self.port)
-            interface = "::" if ":" in self.address else ""
-            try:
-                self._udp_port = self._reactor.listenUDP(0, query, interface=interface)
-            except CannotListenError as error:
-                raise OSError(str(error)) from error
-            self._udp = query
-            query.connect()
+            self._udp = _UdpQuery(self._reactor, request, self.address, self.port)
         return await self._udp.ask().addTimeout(wait_s, self._reactor)
 
     async def _ask_by_tcp(self, request: dns.message.Message) -> dns.message.Message:
@@ -173,43 +167,69 @@ class _Server(dns.nameserver.Do53Nameserver):
             raise OSError("the response does not match the query")
         return response
 
-    async def close(self) -> None:
-        stopping = self._udp_port and self._udp_port.stopListening()
-        if stopping is not None:
-            await stopping
+    def close(self) -> None:
+        if self._udp is not None:
+            self._udp.close()
 
 
-class _UdpQuery(DatagramProtocol):
-    noisy = False
+@implementer(IReadDescriptor)
+class _UdpQuery:
+    """A query with its own random port, which makes it hard to forge responses (RFC 5452, 9.2).
 
-    def __init__(self, request: dns.message.Message, host: str, port: int) -> None:
+    This is no `DatagramProtocol`, because Twisted logs two lines for each port, and drops the interface of
+    a link-local address such as fe80::1%eth0. Raises OSError.
+    """
+
+    def __init__(self, reactor: Any, request: dns.message.Message, host: str, port: int) -> None:
+        self._reactor = reactor
         self._request = copy.copy(request)  # dnspython changes its id for each attempt
-        self._peer = host, port
         self._outcome: dns.message.Message | Failure | None = None
         self._waiting: Deferred[dns.message.Message] | None = None
-
-    def connect(self) -> None:
-        """Connect the socket, to accept only the server's datagrams and notice a closed port at once."""
-        transport: Any = self.transport
-        host, port = self._peer
-        if "%" in host:
-            # Twisted drops the interface of a link-local address such as fe80::1%eth0.
-            [(*_, address), *_] = socket.getaddrinfo(host, port, flags=socket.AI_NUMERICHOST)
-            transport.getHandle().connect(address)
-            self._send = transport.getHandle().send
-        else:
-            transport.connect(host, port)
-            self._send = transport.write
+        [(family, *_, address), *_] = socket.getaddrinfo(host, port, flags=socket.AI_NUMERICHOST)
+        self._socket = socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+        try:
+            # A connected socket accepts only the server's datagrams, and notices a closed port at once.
+            self._socket.connect(address)
+            reactor.addReader(self)
+        except BaseException:
+            self._socket.close()
+            raise
 
     def ask(self) -> Deferred[dns.message.Message]:
         """Send the query, unless the response to an earlier attempt has arrived meanwhile."""
         if self._outcome is None:
-            self._send(self._request.to_wire())
+            self._socket.send(self._request.to_wire())
         self._waiting = Deferred()
         self._finish(None)
         return self._waiting
 
-    def datagramReceived(self, datagram: bytes, addr: Any) -> None:
+    def close(self) -> None:
+        if self.fileno() >= 0:
+            self._reactor.removeReader(self)
+            self._socket.close()
+
+    def fileno(self) -> int:
+        return self._socket.fileno()
+
+    def logPrefix(self) -> str:
+        return "dns"
+
+    def doRead(self) -> None:
+        try:
+            datagram = self._socket.recv(_MAX_DATAGRAM_BYTES)
+        except BlockingIOError:
+            return
+        except OSError as error:
+            self._finish(Failure(error))
+        else:
+            self._receive(datagram)
+
+    def connectionLost(self, reason: Failure) -> None:
+        """Fail the query. The epoll reactor reports an error of the socket in this way."""
+        self.close()
+        self._finish(Failure(ConnectionRefusedError("the port is closed")))
+
+    def _receive(self, datagram: bytes) -> None:
         try:
             response = dns.message.from_wire(
                 datagram, ignore_trailing=True, raise_on_truncation=True
@@ -220,16 +240,6 @@ class _UdpQuery(DatagramProtocol):
             return
         if self._request.is_response(response):  # RFC 5452, 9.1
             self._finish(response)
-
-    def connectionRefused(self) -> None:
-        self._finish(Failure(ConnectionRefusedError("the port is closed")))
-
-    def stopProtocol(self) -> None:
-        """Fail the query when its socket is closed.
-
-        The epoll reactor closes the socket after an error, and does not call `connectionRefused`.
-        """
-        self.connectionRefused()
 
     def _finish(self, outcome: dns.message.Message | Failure | None) -> None:
         self._outcome = self._outcome or outcome
