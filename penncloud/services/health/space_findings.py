@@ -86,15 +86,17 @@ def check_disks(
         days = _days_left(free, _growth_per_day([(x.at, -x.free_bytes) for x in past]))
         text = _with_forecast(_free_text(free, total), days)
         content_total = report.highest("penncloud_storage_content_capacity_bytes")
-        if content_total not in (0, total):
-            found.append((_level(free, total, days), days, free, text, _FREE_DISK))
-            free = report.highest("penncloud_storage_content_free_bytes")
-            total, days = content_total, math.inf
+        content_free = report.highest("penncloud_storage_content_free_bytes")
+        # Without a second disk, a server reports the same figures twice.
+        if content_total and (content_free, content_total) != (free, total):
+            found.append((_level(free, total, days), days, free / total, text, _FREE_DISK))
+            free, total = content_free, content_total
+            days = math.inf
             text = Listed.of((tr("file contents"), _free_text(free, total)), ": ")
         # An optional server stays nearly full, and gives up replicas before it refuses writes.
         is_optional = space is not None and report.id in space.optional
         level = "ok" if is_optional else _level(free, total, days)
-        found.append((level, days, free, text, advice_for_full_cloud(space)))
+        found.append((level, days, free / total, text, advice_for_full_cloud(space)))
     if not found:
         return None
     level, _, _, text, advice = min(found, key=lambda each: (LEVELS.index(each[0]), *each[1:3]))

@@ -68,9 +68,9 @@ class CloudTests(SynchronousTestCase):
 
 
 class DiskTests(SynchronousTestCase):
-    def finding(self, free_gb: int, content_free_gb: int, space: Space):
+    def finding(self, free_gb: int, content_free_gb: int, space: Space, size_gb: int = 100):
         samples = {
-            "penncloud_storage_disk_capacity_bytes": 100 * GB,
+            "penncloud_storage_disk_capacity_bytes": size_gb * GB,
             "penncloud_storage_disk_free_bytes": free_gb * GB,
             "penncloud_storage_content_capacity_bytes": 1000 * GB,
             "penncloud_storage_content_free_bytes": content_free_gb * GB,
@@ -84,6 +84,14 @@ class DiskTests(SynchronousTestCase):
         self.assertEqual((data.level, content.level), ("bad", "warn"))
         self.assertIn("file contents", content.text)
         self.assertNotIn("contents move", data.advice)
+
+    def test_two_disks_of_one_size_are_two(self) -> None:
+        space = cloud(1000, 1000)
+        self.assertEqual(self.finding(900, 10, space, size_gb=1000).level, "bad")
+        self.assertNotIn("file contents", self.finding(900, 900, space, size_gb=1000).text)
+
+    def test_the_fuller_of_two_healthy_disks_is_shown(self) -> None:
+        self.assertIn("file contents", self.finding(98, 300, cloud(1000, 1000)).text)
 
     def test_optional_machine_may_be_nearly_full(self) -> None:
         self.assertEqual(self.finding(50, 40, cloud(5000, 1000)).level, "ok")
