@@ -629,8 +629,6 @@ class Deletions:
         await self._accounts.lock(name, new_owner)
         match deletion.stage:
             case "locking":
-                # The data can be erased before the job has seen the deletion as kept.
-                await self._common.groups.follow_lock(name)
                 await self._common.audit.finish(deletion.entry, "started")
                 await self._store(
                     replace(deletion, stage="transferring" if new_owner else "deleting")
