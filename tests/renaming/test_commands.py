@@ -69,6 +69,7 @@ class RenamedUserTests(RenamingCase):
     def test_commands_take_and_print_the_new_name(self):
         for line in (
             "user quota rob --set 1",
+            "user admin ann",
             "user admin rob",
             "user admin rob --undo",
             "user revoke rob",

@@ -81,6 +81,15 @@ class AlwaysAdministrator(PennCloudError):
     """The account `admin` is an administrator by its name, so it cannot lose that role."""
 
 
+class LastAdministrator(PennCloudError):
+    """Only a command can try this: on the pages and in the API, another administrator is acting."""
+
+    def __init__(self) -> None:
+        super().__init__(
+            "The last administrator cannot lose the role. Make another user an administrator first."
+        )
+
+
 class SignUpClosed(PennCloudError):
     """An invitation link cannot be used, because only administrators can create accounts."""
 
@@ -303,18 +312,25 @@ class UserAdministration:
             await self._revocations.follow_disabling(account)
 
     async def set_administrator(self, actor: str, name: str, administrator: bool) -> None:
-        """Grant or remove administrator rights. Raises OwnAccount, AlwaysAdministrator."""
+        """Grant or remove administrator rights. Raises OwnAccount, AlwaysAdministrator, LastAdministrator."""
         if name == actor and not administrator:
             raise OwnAccount
         if name == ADMIN and not administrator:
             raise AlwaysAdministrator(
                 tr("{admin} is always an administrator. You can disable the account.", admin=ADMIN)
             )
+        if not administrator and await self._is_last_administrator(name):
+            raise LastAdministrator
         await self._accounts.set_administrator(name, administrator)
         action = f"{'grant' if administrator else 'remove'} administrator rights"
         await self._audit.record(actor, action, name)
         if not administrator:
             await self._revocations.follow_lost_role(name)
+
+    async def _is_last_administrator(self, name: str) -> bool:
+        if not (await get_account(self._table, name)).is_enabled_admin:
+            return False
+        return not await self._accounts.has_administrator(lambda each: each.name != name)
 
     async def set_quota(
         self, actor: str, name: str, quota: int | None, base: Base = NO_BASE

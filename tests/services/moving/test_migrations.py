@@ -427,6 +427,8 @@ class CredentialTests(MigrationCase):
         self._assert_ends(lambda: self.migrations.cancel(self.migration_id))
 
     def test_they_end_with_the_role_of_the_maker(self):
+        self.do(self.cloud.accounts.create_without_password("successor"))
+        self.do(self.cloud.accounts.set_administrator("successor", True))
         self._assert_ends(lambda: self.cloud.user_admin.set_administrator("test", "boss", False))
 
     def test_own_ones_end_with_a_revocation(self):
