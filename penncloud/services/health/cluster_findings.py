@@ -15,7 +15,7 @@ from penncloud.platform.text.durations import duration_message
 from penncloud.services.base.findings import Finding, Level
 from penncloud.services.cluster.space_texts import LARGER_DISKS
 from penncloud.services.health.container_advice import UP, or_in_container
-from penncloud.store.client.directory import ClusterView, NodeInfo
+from penncloud.store.client.directory import ClusterView, NodeInfo, TabletInfo
 from penncloud.store.coordinator.machines import Machine, by_machine, survival
 
 MACHINES: Final = trc("what is checked", "machines")
@@ -100,6 +100,11 @@ def effects_of_lost_machines(view: ClusterView) -> set[str]:
     if explains("coordinator") and any(each.role == "leader" for each in view.coordinators):
         effects.add(f"coordinators:{DOWN}")
     return effects
+
+
+def _largest_lag(tablet: TabletInfo) -> int:
+    """Leave out the learners, which lack all writes until their first copy is complete."""
+    return max((lag for id_, lag in tablet.lag.items() if id_ not in tablet.learners), default=0)
 
 
 def _growth_advice(view: ClusterView) -> str:
@@ -284,7 +289,7 @@ def _check_tablets(view: ClusterView, replication_factor: int) -> Iterable[Findi
             ),
             url=_TABLETS_PAGE,
         )
-    late = [tablet.id for tablet in view.tablets if max(tablet.lag.values(), default=0) > _LAG_WARN]
+    late = [tablet.id for tablet in view.tablets if _largest_lag(tablet) > _LAG_WARN]
     if late:
         yield Finding(
             "warn",

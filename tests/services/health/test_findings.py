@@ -279,6 +279,11 @@ class ClusterTests(SynchronousTestCase):
         self.assertIn("fewer than 3", found["copies"].text)
         self.assertEqual(found["lag"].level, "warn")
 
+    def test_a_replica_that_is_being_copied_does_not_lag(self) -> None:
+        view = healthy()
+        tablets = [replace(tablet(1, lag=50_000), learners=["storage-3"])]
+        self.assertNotIn("lag", self.found(ClusterView(view.nodes, view.coordinators, tablets)))
+
     def test_no_tablets(self) -> None:
         view = healthy()
         found = self.found(ClusterView(view.nodes, view.coordinators, []))
