@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import shlex
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
@@ -19,6 +20,7 @@ from penncloud.cli.backups._restore_steps import choices_of
 from penncloud.cli.running._questions import optional_input
 from penncloud.deploy.data_directory.configuration import read_cluster, read_topology
 from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.systemd_units import enabled_unit
 from penncloud.platform.config import Storage, read_file, section
 from penncloud.platform.disks.file_owners import give_all_to_owner
 from penncloud.platform.disks.lockfile import DirectoryLock
@@ -147,6 +149,12 @@ def _choose_backup(repository: Repository, name: str | None, salvage: Salvage) -
     )
 
 
+def _start_command(layout: Layout) -> str:
+    if unit := enabled_unit(layout.root):
+        return f"systemctl start {unit}"
+    return f"penncloud up --detach --data {shlex.quote(str(layout.root))}"
+
+
 async def _recover(
     arguments: argparse.Namespace,
     environment: Environment,
@@ -178,7 +186,7 @@ async def _recover(
         await record_recovery(cloud.audit, actor(), found)
         await recovery.write(draft, engine_options(role, disk), environment.entropy)
     result = "Recovered, with the losses above." if is_lossy else "Recovered. Nothing was lost."
-    print(f"{result} Start the cloud, and make a backup.")
+    print(f"{result} Start the cloud with `{_start_command(layout)}`, and make a backup.")
     if recovery.gaps:
         print("Until the incomplete items are replaced or deleted, `backup` needs --allow-missing.")
     return DONE
