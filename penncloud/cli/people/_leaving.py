@@ -355,7 +355,7 @@ def _list(arguments: argparse.Namespace) -> int:
             )
             for x in deletions
         ]
-        header = ("NAME", "STARTED", "HEIR", "STATE", "PROBLEM", "KEPT UNTIL")
+        header = ("NAME", "STARTED", "NEW OWNER", "STATE", "PROBLEM", "KEPT UNTIL")
         print_list(arguments, header, rows, deletions=[DeletionStatus.of(x) for x in deletions])
 
     return with_cloud(arguments, run)
