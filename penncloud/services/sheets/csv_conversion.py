@@ -12,6 +12,7 @@ from itertools import groupby
 from typing import Final
 
 from penncloud.services.sheets import model
+from penncloud.services.sheets.protocol import Refused
 
 _MAX_DIGITS: Final = 15  # that a spreadsheet keeps
 _DATE_COLUMN_PIXELS: Final = 130
@@ -27,7 +28,7 @@ _DATE: Final = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}([T ][0-9]{2}:[0-9]{2}(:[0
 
 
 def operations_for(rows: Sequence[Sequence[model.Value]], separator: str) -> list[model.Operation]:
-    """Return the operations that fill an empty workbook with the rows of a CSV file."""
+    """Return the operations that fill an empty workbook with the rows of a CSV file. Raises Refused."""
     texts = [[str(each or "") for each in row] for row in rows]
     mark = _decimal_mark([each.strip() for row in texts for each in row], separator)
     cells: list[tuple[int, int, model.Content]] = []
@@ -38,6 +39,8 @@ def operations_for(rows: Sequence[Sequence[model.Value]], separator: str) -> lis
                 cells.append((row, column, (moment - datetime(1899, 12, 30)) / timedelta(days=1)))
                 pattern = "yyyy-mm-dd hh:mm:ss" if ":" in text else "yyyy-mm-dd"
                 dates.append((column, row, pattern))
+            elif model.is_too_long(text):
+                raise Refused("too_large")
             elif text:
                 number = _number(text.strip(), mark)
                 cells.append((row, column, text if number is None else number))

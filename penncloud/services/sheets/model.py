@@ -54,6 +54,13 @@ _LINES: Final = (
 Border = Annotated[str, Meta(pattern=rf"^(({_LINES}) #[0-9a-fA-F]{{6}})?\Z")]
 
 
+def is_too_long(value: Value) -> bool:
+    """Return whether a value is a text that no cell can hold. Excel counts an emoji as two characters."""
+    return (
+        isinstance(value, str) and len(value.encode("utf-16-le", "replace")) > 2 * MAX_TEXT_LENGTH
+    )
+
+
 class Dialect(Stored, frozen=True, omit_defaults=True):
     """The format of a CSV file. Empty fields are guessed. A byte order mark or `sep=` takes precedence."""
 

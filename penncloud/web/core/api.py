@@ -61,10 +61,16 @@ KEY_REUSED: Final = Refusal(409, "idempotency_key_reused", KeyReused)
 _CHALLENGE: Final = {
     "www-authenticate": 'Basic realm="PennCloud", charset="UTF-8", Bearer realm="PennCloud"'
 }
-_UNTYPED: Final = msgspec.json.Decoder(
-    float_hook=lambda text: int(number) if (number := float(text)).is_integer() else number
-)
 _Function = TypeVar("_Function", bound=Callable[..., Awaitable[Any]])
+
+
+def _number(text: str) -> float:
+    """Parse a JSON number with a fraction or an exponent. Unlike `float`, it refuses 1e999."""
+    number = msgspec.json.decode(text, type=float)
+    return int(number) if number.is_integer() else number
+
+
+_UNTYPED: Final = msgspec.json.Decoder(float_hook=_number)
 
 
 class Problem(msgspec.Struct):

@@ -4,7 +4,7 @@ import msgspec
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.sheets import child
-from penncloud.services.sheets.protocol import Request
+from penncloud.services.sheets.protocol import Refused, Request
 from tests.services.sheets.workbooks import values
 
 
@@ -17,6 +17,11 @@ class ConversionTests(SynchronousTestCase):
     def test_numbers_and_iso_dates_become_values(self):
         rows = _converted("2027-01-08, -1.5,2e-3\n2027-01-09 10:30,1.234,7\n")
         self.assertEqual(rows, [["2027-01-08", -1.5, 0.002], ["2027-01-09T10:30:00", 1.234, 7]])
+
+    def test_a_text_that_excel_would_cut_off_is_refused(self):
+        self.assertEqual(_converted("a" * 32_767), [["a" * 32_767]])
+        for text in ("a" * 32_768, "👍" * 16_384):
+            self.assertRaises(Refused, _converted, text)
 
     def test_what_a_number_or_formula_would_change_stays_text(self):
         texts = [

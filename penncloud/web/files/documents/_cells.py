@@ -18,13 +18,14 @@ from penncloud.services.files.sheets.changes import BadChange
 from penncloud.services.files.tree.entries import Denied, ReadOnly
 from penncloud.services.files.writing.locked_files import FileLocked
 from penncloud.services.formats.readings import chosen_codec
-from penncloud.services.sheets.model import Value
+from penncloud.services.sheets.model import MAX_TEXT_LENGTH, Value, is_too_long
 from penncloud.services.sheets.spreadsheets import CannotOpen, NoSuchSheet
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.application import Application, json_response
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.encodings import UNKNOWN_ENCODING, Encoding
 from penncloud.web.core.endpoints import Body, IdempotencyKey, Refusal
+from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._api import NO_SUCH_FILE
 from penncloud.web.files._entries import with_error_responses
@@ -88,7 +89,7 @@ async def set_cells(
     if not range.strip():
         raise BadRange("the range is empty")
     await cells.choose_codec(chosen_codec(encoding))
-    return WrittenCells(await cells.write(Place.parse(range), body.values, appends=False))
+    return WrittenCells(await cells.write(Place.parse(range), _rows(body), appends=False))
 
 
 @api.route(
@@ -106,8 +107,14 @@ async def append_rows(
     """Append rows below the last value of a sheet or above its totals, only once for each Idempotency-Key."""
     cells, key = await _open(call, path, Edit), call.uid(idempotency_key)
     await cells.choose_codec(chosen_codec(encoding))
-    written = await cells.write(Place.parse(range), body.values, appends=True, request_id=key)
+    written = await cells.write(Place.parse(range), _rows(body), appends=True, request_id=key)
     return WrittenCells(written)
+
+
+def _rows(body: CellValues) -> list[list[Value]]:
+    if any(is_too_long(each) for row in body.values for each in row):
+        raise WebError(400, f"A cell holds at most {MAX_TEXT_LENGTH} UTF-16 code units.")
+    return body.values
 
 
 async def _open(call: Call, path: str, level: type[Level]) -> Cells[Level]:

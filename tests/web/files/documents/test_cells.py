@@ -1,5 +1,6 @@
 """/api/v1/cells"""
 
+import json
 from random import Random
 
 from twisted.internet.task import deferLater
@@ -55,6 +56,18 @@ class CellTests(SheetCase):
         ):
             self.assertEqual(answer.json["error"]["code"], code)
         self.check_text(TABLE)
+
+    def test_values_that_no_cell_can_hold_are_refused(self):
+        """Excel counts an emoji as two characters, and offers to repair a file with a longer text."""
+        for method in ("PUT", "POST"):
+            for value in ("1e999", "-1e999", json.dumps("👍" * 16_384)):
+                body = f'{{"values":[[{value}]]}}'
+                answer = self.request(
+                    "ann", f"{method} /api/v1/cells?path=/Lab/a.csv&range=A1 {body}"
+                )
+                self.assertEqual(answer.json.get("error", {}).get("code"), "invalid_request")
+        self.check_text(TABLE)
+        self.assertIn("range", self.cells("POST", "", [["👍" * 16_383 + "a"]]).json)
 
     def test_repeated_request_appends_once(self):
         answers = [
