@@ -64,6 +64,9 @@ class _TemplatePages(FilePages):
             entry = await self._home(request).create_file(target, name, content)
         else:
             entry = await home.copy(Item(source.folder, source.name), target, name)
+            if entry.can_change:  # A copy has the time of its original.
+                now = self._context.cloud.environment.now()
+                entry = await home.change(Item(target, name), modified=now)
         warning = await name_warning(home, [entry])
         return json_response(request, {"edit": await home.address(entry)} | warning.as_json)
 

@@ -59,6 +59,13 @@ class TemplateTests(FilesCase):
         self.assertEqual(await self.offered(), [("Minutes.md", own)])
         self.assertEqual((await self.create("Report.md", team, "June")).status, 404)
 
+    async def test_the_new_file_is_not_as_old_as_its_template(self):
+        await self.client.put("Minutes.md", b"1", modified=1_000_000_000)
+        await self.create("Minutes.md", ROOT, "May")
+        entries = await self.client.entries()
+        self.assertIn("2001-09-09", entries["Minutes.md"]["modified"])
+        self.assertNotIn("2001-09-09", entries["May.md"]["modified"])
+
     async def test_an_office_template_becomes_the_document_that_it_was_made_from(self):
         for original, (name, old, new) in _TEMPLATES.items():
             await self.client.put(name, changed(original, _TYPES, old, new))
