@@ -41,6 +41,14 @@ class BothReadersTests(SynchronousTestCase):
                 self.assertEqual(notes[0], "Line 1: skipped as a title above the headings.")
                 self.assertRegex(notes[1], f"^Line 4: .*{said}")
 
+    def test_rows_that_quotes_have_joined_in_any_column_are_named(self):
+        for heading in ("Notes", "Shoe size"):
+            joined = f'Name,Email,{heading}\nAda,a@x.org,"tall\nBob,b@x.org,\nCy,c@x.org,5"'
+            written = f'Name,Email,{heading}\nAda,a@x.org,"tall, fast\nand kind"'
+            for reader in (read, people):
+                self.assertRegex(" ".join(reader(joined)[1]), "Line 2: [^.]*joined rows")
+                self.assertNotIn("joined rows", " ".join(reader(written)[1]))
+
     def test_table_from_markdown(self):
         for reader in (read, people):
             self.assertEqual(len(reader("```csv\nName,Email\nAda,a@x.org\n```")[0]), 1)

@@ -136,6 +136,9 @@ class Table:
             if len(row.cells) < needed:
                 notes.add(row.line, tr("fewer cells than headings; the last columns stay empty"))
             written, misfit = self._fitted(row)
+            for index, cell in enumerate(written[:MAX_COLUMNS]):
+                if _has_whole_rows(cell, row.separator, len(written)):
+                    notes.add(row.line, self._joined_rows(index))
             cells = [
                 self._value(row.line, index, cell, notes) if cell and index not in ignored else ""
                 for index, cell in enumerate(written[:MAX_COLUMNS])
@@ -159,13 +162,16 @@ class Table:
                 column=self.column_name(index),
             )
         elif "\n" in cell and self.header and self.header.separator in cell:
-            damage = tr(
-                "{column} has several lines; a stray quote may have joined rows",
-                column=self.column_name(index),
-            )
+            damage = self._joined_rows(index)
         else:
             return
         notes.add(record.line, damage)
+
+    def _joined_rows(self, index: int) -> str:
+        return tr(
+            "{column} has several lines; a stray quote may have joined rows",
+            column=self.column_name(index),
+        )
 
     def _fitted(self, row: Row) -> tuple[list[str], str]:
         """Return the cells and the `misfit` of a row. "Lovelace, Ada" is one cell if the row then fits."""
@@ -244,3 +250,8 @@ def data_rows(text: str, header: Row | None, first_line: int) -> Iterator[Row]:
 @memoized(MAX_COLUMNS)  # Readers ask for the name of a column at each of its cells.
 def _quoted(heading: str) -> str:
     return tr("“{title}”", title=heading)
+
+
+def _has_whole_rows(cell: str, separator: str, width: int) -> bool:
+    """Return whether a cell has the separators of a whole row for each of its line breaks."""
+    return "\n" in cell and cell.count(separator) == cell.count("\n") * (width - 1)
