@@ -24,6 +24,12 @@ if (!needAppearances && !xref?.lacksTicks && acroForm?.get?.("NeedAppearances"))
 _PATCHES = {
     # `_getAppearance` of a form field. Its fourth argument has the values.
     r"return(\{needAppearances:!0\})": r"return arguments[3].get(this.data.id)?.drawing??\1",
+    # `_getAppearance` of a list box writes its options without encoding them for the font.
+    r"(const (\w+)=await WidgetAnnotation\._getFontData\([^)]*\);)(?=let \w+,\{fontSize:)": (
+        r"\1const drawing=arguments[3]?.get(this.data.id)?.drawing;"
+        r'if(drawing&&this.data.options.some(({displayValue:text})=>\2.encodeString(text??"").join()!==text))'
+        "return drawing;"
+    ),
     # `createNewAppearanceStream` of an added text, which is its first argument.
     r"(\.encodeString\(\w+\);if\(\w+\.length>1\))return null;": r"\1arguments[0].isDrawn=!0;",
     r'(/Helv .{0,300}\.push\("ET","Q"\);const \w+=)': r"\1arguments[0].isDrawn?arguments[0].drawing:",

@@ -86,6 +86,18 @@ class PdfJourney(FilesCase):
         expect(page.locator(".annotationLayer [name=name]")).to_have_value("Иван")
 
     @second_tier
+    def test_a_list_box_is_not_saved_with_other_letters(self):
+        """PDF.js would write the low byte of each letter, which turns Łódź into Aódz."""
+        if not shutil.which("pdftotext"):
+            self.skipTest("needs Poppler")
+        city = "\ufeffŁódź".encode("utf-16-be").hex()
+        visitor = self.open_form("przemek", kind=f"/FT/Ch/Opt[<{city}>]")
+        visitor.page.locator(".annotationLayer [name=name]").select_option("Łódź")
+        saved = self.save(visitor)
+        self.assertEqual(poppler_text(saved).split(), ["Name", "Agrees"])
+        self.assertTrue(has_ink_in_poppler(saved, NAME))
+
+    @second_tier
     def test_poppler_shows_all_values_of_a_form_that_asks_programs_to_draw_them(self):
         """LibreOffice writes such forms."""
         if not shutil.which("pdftoppm"):

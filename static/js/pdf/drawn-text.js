@@ -10,6 +10,8 @@ const PADDING_PT = 2;
 const LINE_HEIGHT = 1.35;
 // For a field whose font size is automatic.
 const MAX_FONT_PT = 12;
+// As in the list boxes that PDF.js writes.
+const SELECTED_COLOR = [153, 193, 218];
 
 /** @typedef {{ width: number, height: number, fontSize: number, isMultiline: boolean, alignment: number }} Box */
 
@@ -40,13 +42,17 @@ async function annotationsOf(file) {
 function drawingOf(change, field) {
   const isAdded = change.annotationType === AnnotationEditorType.FREETEXT;
   const earlier = ["Tx", "Ch"].includes(field?.fieldType) ? String(field.fieldValue ?? "") : "";
+  const isList = field?.fieldType === "Ch" && !field.combo;
   const value = change.value ?? (earlier || undefined);
-  if (typeof value !== "string" || !(isAdded || field)) {
+  if (!isList && (typeof value !== "string" || !(isAdded || field))) {
     return undefined;
   }
   const { rect, rotation } = isAdded ? change : field;
   const [left, bottom, right, top] = rect;
   const [width, height] = rotation % 180 ? [top - bottom, right - left] : [right - left, top - bottom];
+  if (isList) {
+    return listDrawingOf(field, [change.value ?? field.fieldValue].flat(), width, height);
+  }
   if (!isAdded) {
     const text = field.options?.find((/** @type {any} */ each) => each.exportValue === value)?.displayValue ?? value;
     const fontSize = field.defaultAppearanceData?.fontSize || Math.min(MAX_FONT_PT, height / LINE_HEIGHT);
@@ -57,6 +63,26 @@ function drawingOf(change, field) {
   const turn = { 0: `1 0 0 1 ${left} ${bottom}`, 90: `0 1 -1 0 ${right} ${bottom}`, 180: `-1 0 0 -1 ${right} ${top}`, 270: `0 -1 1 0 ${left} ${top}` };
   const image = imageOf(value, { width, height, fontSize: change.fontSize, isMultiline: false, alignment: 0 });
   return `q ${turn[/** @type {0} */ (rotation)]} cm ${colorOf(change.color)} rg ${width} 0 0 ${height} 0 0 cm ${image} Q`;
+}
+
+/**
+ * Return the operators that draw the options of a list box that fit, beginning so that the first selected one is among them.
+ * @param {any} field @param {string[]} selected @param {number} width @param {number} height
+ */
+function listDrawingOf(field, selected, width, height) {
+  /** @type {{ exportValue: string, displayValue: string }[]} */
+  const options = field.options;
+  const fontSize = field.defaultAppearanceData?.fontSize || MAX_FONT_PT;
+  const rowHeight = Math.min(height, fontSize * LINE_HEIGHT);
+  const count = Math.floor(height / rowHeight);
+  const firstSelected = options.findIndex((each) => selected.includes(each.exportValue));
+  const top = Math.max(0, Math.min(firstSelected, options.length - count));
+  const rows = options.slice(top, top + count).map(({ exportValue, displayValue }, index) => {
+    const image = imageOf(displayValue ?? "", { width, height: rowHeight, fontSize, isMultiline: false, alignment: 0 });
+    const background = selected.includes(exportValue) ? `${colorOf(SELECTED_COLOR)} rg 0 0 1 1 re f` : "";
+    return `q ${width} 0 0 ${rowHeight} 0 ${height - (index + 1) * rowHeight} cm ${background} 0 g ${image} Q`;
+  });
+  return `/Tx BMC q ${frameOf(field, width, height)} ${rows.join(" ")} Q EMC`;
 }
 
 /** @param {Iterable<number>} color */

@@ -10,8 +10,8 @@ from PIL import Image
 NAME, AGREES = (100, 700, 400, 730), (100, 640, 130, 670)
 
 
-def form_file(flags="", value=""):
-    """Return a PDF file with the text field "name", which has `value`, and the check box "agrees"."""
+def form_file(flags="", value="", kind="/FT/Tx"):
+    """Return a PDF file with the field "name", which has `value`, and the check box "agrees"."""
     label = "BT /Helv 14 Tf 40 708 Td (Name) Tj 0 -60 Td (Agrees) Tj ET"
     tick = "5 5 20 20 re f"
     widget = "/Type/Annot/Subtype/Widget/F 4/P 3 0 R"
@@ -23,7 +23,7 @@ def form_file(flags="", value=""):
         "/Resources<</Font<</Helv 4 0 R>>>>>>",
         "<</Type/Font/Subtype/Type1/BaseFont/Helvetica/Encoding/WinAnsiEncoding>>",
         f"<</Length {len(label)}>> stream\n{label}\nendstream",
-        f"<<{widget}/FT/Tx/T(name)/V({value})/TU(Name)/DA(/Helv 14 Tf 0 g)/Rect[{_numbers(NAME)}]>>",
+        f"<<{widget}{kind}/T(name)/V({value})/TU(Name)/DA(/Helv 14 Tf 0 g)/Rect[{_numbers(NAME)}]>>",
         f"<<{widget}/FT/Btn/T(agrees)/TU(Agrees)/V/Off/AS/Off/Rect[{_numbers(AGREES)}]"
         "/AP<</N<</Yes 8 0 R>>>>>>",
         f"<</Subtype/Form/BBox[0 0 30 30]/Length {len(tick)}>> stream\n{tick}\nendstream",
