@@ -1,4 +1,4 @@
-"""Changes how the bundled library of the Word editor pastes and opens files, which it has no options for.
+"""Changes behavior of the Word editor's bundled library that it has no options for.
 
 The patterns match minified code, and must not depend on the names that esbuild chooses.
 """
@@ -41,6 +41,22 @@ _PATCHES = (
         rf"return {_NAME}\.placeholderDocPart!==void 0\?\{{text:[^{{}}]+\}}"
         r':\{text:"",showingPlaceholder:!1\}',
         "return null",
+    ),
+    # A paper size without an orientation would turn all sections the same way. Each keeps its orientation.
+    _Patch(
+        rf"(?P<head>let (?P<width>{_NAME})=(?P<change>{_NAME})\.pageWidthTwips"
+        rf"\?\?(?P<old>{_NAME})\.widthTwips,"
+        rf"(?P<height>{_NAME})=(?P=change)\.pageHeightTwips\?\?(?P=old)\.heightTwips;)",
+        r"\g<head>if(\g<change>.orientation===void 0"
+        r"&&\g<width>>\g<height>!==\g<old>.widthTwips>\g<old>.heightTwips)"
+        r"[\g<width>,\g<height>]=[\g<height>,\g<width>];",
+    ),
+    # For a search result or a spelling mistake, the library scrolls the paragraph's first line to the upper
+    # edge. That hides the lines before the word, and in a long paragraph the word itself.
+    _Patch(
+        rf"(?P<head>\.setSelection\(\{{anchor:(?P<start>{_NAME}),head:\{{[^{{}}]+\}}\}}\),{_NAME})"
+        rf"\.revealParagraph\({_NAME}\.blockId\)",
+        r'\g<head>.revealPosition(\g<start>,{block:"centerIfNeeded"})',
     ),
 )
 

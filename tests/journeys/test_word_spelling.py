@@ -101,6 +101,32 @@ class SpellingTests(DocumentJourney):
         self.check_page(visitor)
 
     @second_tier
+    def test_f7_scrolls_to_the_word_and_only_if_it_is_out_of_sight(self):
+        text = f"{'A fine sentence. ' * 250}Feler"
+        page = self.open_file(self.new_user("sid.spelling"), paragraph("Teh"), paragraph(text))
+        wait_for_marks(page, "Teh", "Feler")
+        page.set_viewport_size({"width": 1280, "height": 600})
+        page.keyboard.press("F7")
+        expect(page.get_by_role("button", name="The", exact=True)).to_be_focused()
+        expect(page.locator(".word-editor")).to_have_js_property("scrollTop", 0)
+        page.keyboard.press("Escape")
+        page.keyboard.press("F7")
+        expect(page.get_by_label("Suggestions for “Feler”")).to_be_visible()
+        expect(page.locator(".misspelled").last).to_be_in_viewport(ratio=1)
+
+    @second_tier
+    def test_a_mark_goes_at_once_when_a_letter_completes_its_word(self):
+        """The next check waits for a pause in typing, which never comes here."""
+        page = self.open_file(self.new_user("sol.spelling"), paragraph("rong Teh wor"))
+        wait_for_marks(page, "rong", "Teh", "wor")
+        page.evaluate("() => { Worker.prototype.postMessage = () => {}; }")
+        page.keyboard.type("w")
+        wait_for_marks(page, "Teh", "wor")
+        page.keyboard.press("End")
+        page.keyboard.type("d")
+        wait_for_marks(page, "Teh")
+
+    @second_tier
     def test_it_recovers_from_a_failed_download_and_can_be_turned_off(self):
         visitor = self.new_user("sue.spelling")
         visitor.context.route("**/words.txt", lambda route: route.abort(), times=1)

@@ -135,6 +135,20 @@ class WordWritingTests(WordJourney):
         self.assertEqual((margins["left"], margins["right"]), ("1701", "1440"))
 
     @second_tier
+    def test_another_paper_size_leaves_each_section_its_orientation(self):
+        ann = self.new_user("wordpaper")
+        size = '<w:pgSz w:w="15840" w:h="12240" w:orient="landscape"/>'
+        wide = paragraph(f"<w:pPr><w:sectPr>{size}</w:sectPr></w:pPr>", "Wide")
+        page = self.open_file(ann, word_file(wide, paragraph("Tall")))
+        click(page, "More formatting", "Page setup")
+        page.get_by_label("Paper size").select_option("A5")
+        click(page, "Apply")
+        self.assertEqual(
+            [values(each) for each in self.stored(ann)("w:pgSz")],
+            [{"w": "11906", "h": "8391", "orient": "landscape"}, {"w": "8391", "h": "11906"}],
+        )
+
+    @second_tier
     def test_the_cursor_is_not_printed(self):
         page = self.open_file(self.new_user("wordcursor"), word_file(paragraph("Plan")))
         cursors = page.locator("[class*=surface__caret]")

@@ -42,6 +42,11 @@ test("each language accepts its ordinary words, and finds a mistake", async () =
   }
 });
 
+test("soft hyphens and other invisible characters do not split a word", async () => {
+  const text = "wonderf\u00ADul self\u200Cless exc\u2060ellent mis\u00ADtaek";
+  assert.deepEqual(await wrongWords(text, "en-US"), ["mis\u00ADtaek"]);
+});
+
 test("addresses, acronyms, numbers and other scripts are not checked", async () => {
   const text = "https://exmaple.org/a-bcdd ada@exmaple.org notse.txt my_naem NMRX CO2x 3rd Привет 请看report和reprot";
   assert.deepEqual(await wrongWords(text, "en-US"), ["reprot"]);

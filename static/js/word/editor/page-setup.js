@@ -33,6 +33,7 @@ export function connectPageSetup(context, onChange) {
   }
 
   // Only changed fields are written. So other sections keep what they have, and no margin is rounded.
+  // Each section turns a new paper as it had turned the old one, see scripts/installing/word_patches.py.
   connectDialog(context, dialog, () => {
     const page = reflow.pageSetup();
     const orientation = fields.orientation.value;
@@ -40,7 +41,7 @@ export function connectPageSetup(context, onChange) {
     const [pageWidth, pageHeight] = orientation === "landscape" ? [long, short] : [short, long];
     /** @type {Record<string, unknown>} */
     const changes = {
-      ...(fields.paper.value !== paperOf(sidesOf(page)) && { pageWidth, pageHeight, orientation }),
+      ...(fields.paper.value !== paperOf(sidesOf(page)) && { pageWidth, pageHeight }),
       ...(orientation !== page.orientation && { orientation }),
     };
     const margins = { ...page.marginsTwips };

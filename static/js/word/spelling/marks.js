@@ -4,6 +4,7 @@ import { acceptedOffsetFromText, acceptedTextRanges } from "../../../vendor/word
 import { region, tr } from "../../core/i18n.js";
 import { showNotice } from "../../core/notice.js";
 import { Checker } from "./checker.js";
+import { wordsOf } from "./words.js";
 
 /**
  * @typedef {any} Paragraph The library's `ParagraphText`. An edit replaces the object.
@@ -58,6 +59,7 @@ export class Marks {
     this.#isAccepted = isAccepted;
     engine.on("change", (/** @type {{ source?: string }} */ { source }) => {
       this.#hasEdit = !source;
+      this.#dropChangedWords();
       this.#waitForPause();
     });
     engine.on("selectionChange", () => this.#waitForPause());
@@ -112,6 +114,21 @@ export class Marks {
     const match = paragraph && { blockId, start: acceptedOffsetFromText(paragraph, start), length: word.length, expectedText: word };
     if (!match || !this.#engine.exec({ type: "replaceAcceptedText", match, text }).ok) {
       showNotice(tr("This word cannot be replaced."));
+    }
+  }
+
+  /** Remove the marks of words that have grown at the cursor. The library notices only changes inside a mark. */
+  #dropChangedWords() {
+    const { blockId, offset } = this.#engine.getSelectionRange()?.head ?? {};
+    const near = this.#shown.filter((each) => each.blockId === blockId && each.start <= offset && offset <= each.start + each.length + 1);
+    const text = near.length ? this.#engine.getParagraphText(blockId)?.text ?? "" : "";
+    const words = [...wordsOf(text)];
+    const changed = near.filter((mark) => !words.some(({ word, start }) => start === mark.start && word === mark.expectedText));
+    if (changed.length) {
+      const added = text.length - (this.#checked.get(blockId)?.paragraph.text.length ?? 0);
+      /** @param {Mark} mark */
+      const moved = (mark) => (mark.blockId === blockId && mark.start > offset ? { ...mark, start: mark.start + added } : mark);
+      this.#show(this.#shown.filter((each) => !changed.includes(each)).map(moved));
     }
   }
 
@@ -185,10 +202,15 @@ export class Marks {
     const marks = all.slice(first, first + MAX_MARKS);
     if (this.#isStale || marks.length !== this.#shown.length || marks.some((each, index) => each !== this.#shown[index])) {
       this.#isStale = false;
-      this.#shown = marks;
-      // The library's own `kind: "spelling"` makes each keystroke up to 50% slower.
-      this.#engine.setHighlights(NAME, marks, { className: "misspelled" });
+      this.#show(marks);
     }
+  }
+
+  /** @param {Mark[]} marks */
+  #show(marks) {
+    this.#shown = marks;
+    // The library's own `kind: "spelling"` makes each keystroke up to 50% slower.
+    this.#engine.setHighlights(NAME, marks, { className: "misspelled" });
   }
 
   #fail() {

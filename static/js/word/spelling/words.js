@@ -2,12 +2,13 @@
 
 export const MAX_WORD_CHARS = 60;
 // All our dictionaries are in Latin letters. Chinese text has no spaces around an English word.
-const WORD = /[\p{sc=Latin}\p{N}][\p{sc=Latin}\p{M}\p{N}]*(?:['’-][\p{sc=Latin}\p{M}\p{N}]+)*/gu;
+// Soft hyphens and the characters that control ligatures and line breaks can be inside a word.
+const WORD = /[\p{sc=Latin}\p{N}][\p{sc=Latin}\p{M}\p{N}]*(?:(?:['’-]|\u00AD|\u200C|\u200D|\u2060)[\p{sc=Latin}\p{M}\p{N}]+)*/gu;
 // Addresses, paths, file names and identifiers.
 const TECHNICAL = /[@_\\]|:\/\/|^\/|[\p{L}\p{N}]\.\p{Ll}/u;
 
 /** Return a word as dictionaries spell it. @param {string} word */
-export const normalized = (word) => word.normalize("NFC").replaceAll("’", "'");
+export const normalized = (word) => word.replace(/\p{Cf}/gu, "").normalize("NFC").replaceAll("’", "'");
 
 /** Return a word without the "l'" of French or the "'s" of English. @param {string} word */
 export const withoutClitics = (word) => normalized(word).replace(/^(?:[cdjlmnst]|qu)'|'s$/gi, "");
