@@ -1,4 +1,4 @@
-"""The target for calendar objects and files."""
+"""The targets for calendar objects and files."""
 
 from contextlib import suppress
 from itertools import count, islice
@@ -9,6 +9,7 @@ from twisted.internet.defer import Deferred, maybeDeferred, succeed
 from twisted.python.failure import Failure
 
 from penncloud.services.calendars.ical.calendar_files import CalendarFile
+from penncloud.services.calendars.ical.cards import place_of, placed
 from penncloud.services.calendars.ical.fields import alarms_of, attendees_of
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.calendars.time_index import index_entries
@@ -32,6 +33,10 @@ SAMPLES = [
         b'RRULE:FREQ=HOURLY;INTERVAL=5;UNTIL=20270101\r\nATTENDEE;CN="A":mailto:a@a.test\r\n'
         b"BEGIN:VALARM\r\nACTION:DISPLAY\r\nTRIGGER:-PT5M\r\nEND:VALARM\r\nEND:VTODO",
     )
+]
+CARDS = [
+    b"X-PENNCLOUD-COLUMN:a\r\nX-PENNCLOUD-ORDER:-1.25",
+    b"X-APPLE-SORT-ORDER:7\r\nCREATED:20260504T100000Z",
 ]
 _MAY_2026 = 1_777_593_600, 1_780_272_000
 # On this clock each slice has ended, so the work gives way wherever it can.
@@ -78,3 +83,17 @@ def _use(content):
         for name in ("SUMMARY", "LOCATION", "DESCRIPTION"):
             each.component.text(name)
         assert content.bounds[0] <= each.span()[0] <= each.span()[1] <= content.bounds[1]
+
+
+def board_card(given):
+    """A task has a place on its board, and keeps one that is written."""
+    try:
+        task = CalendarObject(
+            b"BEGIN:VCALENDAR\r\nBEGIN:VTODO\r\nUID:a\r\n%b\r\nEND:VTODO\r\nEND:VCALENDAR\r\n"
+            % given
+        )
+        task.check()
+    except BadObject:
+        return
+    place = place_of(task)
+    assert place_of(CalendarObject(placed(task, place).data)).order == place.order

@@ -1,11 +1,15 @@
-"""The targets for the fields of mail merges, in HTML and in Word files."""
+"""The targets for mail merges: their tables, and their fields in HTML and in Word files."""
 
 from contextlib import suppress
 from io import BytesIO
 from xml.etree.ElementTree import fromstring
 from zipfile import ZipFile
 
-from penncloud.services.formats.merge_fields import BrokenField, fill_html
+from penncloud.services.formats.csv_tables import NotATable
+from penncloud.services.formats.merge_fields import BrokenField, field_key, fill_html
+from penncloud.services.formats.tables.sources import TableFile
+from penncloud.services.mail.merge.records import BadMerge
+from penncloud.services.mail.merge.tables import MergeTable
 from penncloud.services.mail.message import html
 from tests.harness.fuzzing.time_limits import LIMIT
 from tests.services.word.documents import ITEMS, document, paragraph
@@ -32,3 +36,11 @@ def fields_in_docx(given):
     _, file = letters(document(given.decode(errors="replace")))
     if file:
         fromstring(ZipFile(BytesIO(file)).read("word/document.xml"))
+
+
+def merge_table(given):
+    """Each heading names its own column."""
+    LIMIT.leave_reactor()
+    with suppress(BadMerge, NotATable):
+        table = MergeTable.read(TableFile(given))
+        assert len(set(map(field_key, table.headings))) == len(table.headings)

@@ -107,3 +107,9 @@ def linked_text(given):
     assert not _UNSAFE.search(links.linked_html(text).encode())
     assert links.is_harmless(links.link_target(text) or "https://a.test")
     assert ".." not in re.sub(r"\A(\.\.(/|\Z))*", "", parse_path(text)).split("/")
+
+
+def regional_number(given):
+    value, _, code = given.decode(errors="replace").replace("\0", "").partition("|")
+    region = ("de-CH", "fr-FR", "zh-CN", "ar-EG")[len(given) % 4]
+    format_number(value, code, region, is_from_1904=len(given) % 3 == 0).encode()

@@ -28,6 +28,7 @@ WORKSHEETS = [
     b'|<autoFilter ref="A1:B2"/><mergeCells><mergeCell ref="C3:D4"/></mergeCells>',
     b'<row><c><f t="shared" si="0" ref="A1:B1">Other!$A2+1</f></c><c t="b"><f t="shared" si="0"/><v>1</v>'
     b"</c></row>",
+    b"<row><c><v>1</v></c></row><row><c><v>2</v></c></row><row><c><f>SUM(A1:A2)</f></c></row>",
 ]
 # Each has the kind of its part before "|". Without one, it follows the cells of the sheet.
 PARTS = [
@@ -98,6 +99,7 @@ def xlsx_sheet(given):
             raise
         return
     with suppress(Refused):
+        file.outline()
         file.apply([typed(A1="new")])
         assert Book(file.save(), 2 * MAX_CELLS).values(1, range(1), range(1)) == [["new"]]
 

@@ -44,7 +44,7 @@ from penncloud.services.contacts.imports import BadImport, FileCard
 from penncloud.services.contacts.imports import read_file as read_contact_file
 from penncloud.services.contacts.versions import VERSIONS, as_version
 from penncloud.services.files.contents.text_formats import NotEditable, StoredText
-from penncloud.services.formats import addresses, csv_tables, rtf
+from penncloud.services.formats import addresses, csv_tables, readings, rtf
 from penncloud.services.formats.archives import File
 from penncloud.services.formats.sources import Unreadable
 from penncloud.services.joining import people_lists
@@ -86,12 +86,14 @@ from tests.harness.fuzzing import (
     edits,
     lists_and_reports,
     mail_log,
+    mail_texts,
     merge_fields,
     moving,
     previews,
     samples,
     shared_texts,
     sheets,
+    store,
     turn,
     typed_values,
     web_requests,
@@ -456,6 +458,16 @@ def text_file(given):
         render_table(csv_tables.decode_table(given))
 
 
+def text_encoding(given):
+    """The input is a file, and also the name of an encoding. Each offered encoding can be chosen."""
+    for each in readings.readings_of(given, is_cut=len(given) % 2 == 0):
+        assert readings.chosen_codec(each.charset) == each.codec
+        each.example.encode()
+    readings.continued_codec(given, "Müller", "cp850")
+    with suppress(readings.UnknownEncoding):
+        readings.readings_of(b"M\xfcller", readings.chosen_codec(_text(given)))
+
+
 def notebook(given):
     LIMIT.leave_reactor()
     with suppress(notebooks.BadNotebook):
@@ -589,6 +601,16 @@ TARGETS = {
         Target(word.docx_part, word.PARTS, 64 * _KIB),
         Target(merge_fields.fields_in_html, merge_fields.HTML, 64 * _KIB),
         Target(merge_fields.fields_in_docx, merge_fields.BODIES, 64 * _KIB),
+        Target(merge_fields.merge_table, samples.PEOPLE_LISTS, 64 * _KIB),
+        Target(word.docx_leftovers, word.PARTS, 64 * _KIB),
+        Target(previews.regional_number, previews.FORMATTED_NUMBERS, 4 * _KIB),
+        Target(calendars.board_card, calendars.CARDS, 16 * _KIB),
+        Target(mail_texts.template_text, mail_texts.DRAFTS, 64 * _KIB),
+        Target(mail_texts.login_reply, mail_texts.LOGIN_REPLIES, 16 * _KIB),
+        Target(text_encoding, [*samples.TEXT_FILES, b"x-mac-roman"], 64 * _KIB),
+        Target(store.wire_stream, store.MESSAGES, 64 * _KIB),
+        Target(store.damaged_table, store.TABLES, 16 * _KIB),
+        Target(web_requests.http_chunks, web_requests.CHUNKS, 32 * _KIB),
         Target(turn.turn_stream, turn.STREAMS, 16 * _KIB),
         Target(typed_values.public_address, typed_values.ADDRESSES, 16 * _KIB),
         Target(typed_values.server_or_redirect, typed_values.SERVERS, 16 * _KIB),

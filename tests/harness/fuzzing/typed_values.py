@@ -14,7 +14,12 @@ from penncloud.platform.i18n.locales import NEUTRAL, Locale, speaking
 from penncloud.platform.text import sizes
 from penncloud.services.applications import redirects
 from penncloud.services.base.text_index.dates import BadDate, parse_period
-from penncloud.services.calendars.booking.settings import BadBookingPage, hours_text, parse_hours
+from penncloud.services.calendars.booking.settings import (
+    BadBookingPage,
+    hours_text,
+    parse_date_hours,
+    parse_hours,
+)
 from penncloud.services.contacts.csv_dates import Birthdays
 from penncloud.services.formats.folding import fold
 from penncloud.services.formats.import_notes import ImportNotes
@@ -45,7 +50,7 @@ ADDRESSES = [
 SERVERS = [b"IMAPS://mail.a.test:993/", b"2001:db8::1", b"http://[::1]:80/a?b", b"org.a.app:/login"]
 ANSWERS = [b"-1,5e3", b"2030-12-31", b"a@b.test", b"a:yes|b:no", b"a|b"]
 NAMES = [b'"A, B" <a@b.test<mailto:a@b.test>>; c', b"b&apw-ro", b"=c3=bc", "Büro".encode(), b"#a1F"]
-HOURS = [b"9:00-12:00, 13.30 - 17", b"9 a.m. to 12pm; 1-5pm", b"22h-24"]
+HOURS = [b"9:00-12:00, 13.30 - 17", b"9 a.m. to 12pm; 1-5pm", b"22h-24", b"2027-03-08: 16-20"]
 TSIG_KEYS = [
     b'# a\nkey "b.test." { /* c */\r\n\talgorithm HMAC-SHA256; // d\n secret "YW Jj"; };\n'
 ]
@@ -64,6 +69,8 @@ def weekly_hours(given):
     with suppress(BadBookingPage):
         periods = parse_hours(given.decode(errors="replace"))
         assert parse_hours(hours_text(periods)) == periods
+    with suppress(BadBookingPage):
+        parse_date_hours(given.decode(errors="replace"))
 
 
 def typed_date(given):

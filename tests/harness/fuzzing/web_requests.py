@@ -12,6 +12,7 @@ from twisted.logger import globalLogPublisher
 from wsproto.events import TextMessage
 
 from penncloud.lb import headers
+from penncloud.platform.http.http_body import body_decoder
 from penncloud.platform.http.http_head import InvalidHead, RequestParser
 from penncloud.platform.i18n import formats
 from penncloud.platform.i18n.catalogues import PSEUDO, languages
@@ -33,6 +34,10 @@ from tests.rights.servers import Servers, Snapshot
 from tests.rights.sockets import PushClient
 from tests.rights.ways import Http, Login
 
+CHUNKS = [
+    b'3;a="b"\r\na\r\n\r\n02\r\n\n\n\r\n0\r\nA: b\r\n\r\nGET / HTTP/1.1\r\n\r\n',
+    b"0\r\n\r\n",
+]
 HEADS = [
     b"\r\nPOST /a?b HTTP/1.1\r\nHost: a\r\nCookie: a=b; c\r\nContent-Length: 1\r\n\r\nx",
     b"PUT / HTTP/1.1\r\ntransfer-encoding: Chunked\r\nExpect: 100-continue\r\n\r\n",
@@ -89,6 +94,24 @@ def http_head(given):
     """The result does not depend on how the bytes arrive."""
     size = 1 + len(given) // 20
     assert _head([given]) == _head(given[at : at + size] for at in range(0, len(given), size))
+
+
+def _chunked_body(pieces):
+    """Return the content of a complete body and the data behind it, or None."""
+    content, ends = [], []
+    decode = body_decoder(None, content.append, ends.append, lambda: ends.append(None))
+    for piece in pieces:
+        decode(piece)
+        if ends:
+            return None if ends[0] is None else (b"".join(content), ends[0] + b"".join(pieces))
+    return None
+
+
+def http_chunks(given):
+    """Neither the content nor the start of the next request depends on how the bytes arrive."""
+    size = 1 + len(given) // 20
+    pieces = (given[at : at + size] for at in range(0, len(given), size))
+    assert _chunked_body(iter([given])) == _chunked_body(pieces)
 
 
 def accept_language(given):

@@ -1,4 +1,4 @@
-"""The target for Word files. The child reports every error as damage, so this calls its modules."""
+"""The targets for Word files. The child reports every error as damage, so this calls its modules."""
 
 from contextlib import suppress
 from xml.etree.ElementTree import ParseError
@@ -9,6 +9,7 @@ import msgspec
 from penncloud.services.word.comparison import compare
 from penncloud.services.word.contents import Contents
 from penncloud.services.word.inspection import inspect
+from penncloud.services.word.leftovers import without_leftovers
 from penncloud.services.word.package import Package
 from penncloud.services.word.protocol import Refused, Response
 from tests.harness.fuzzing.time_limits import LIMIT
@@ -26,11 +27,15 @@ PARTS = [
 _KINDS = ("comments", "commentsExtended", "settings")
 
 
+def _document_with(given):
+    kind, _, xml = given.decode(errors="replace").partition("|")
+    return document(_BODY, **{kind: xml}) if kind in _KINDS else document(xml)
+
+
 def docx_part(given):
     """A file that opens has a valid response, loses nothing against itself, and can be compared."""
     LIMIT.leave_reactor()
-    kind, _, xml = given.decode(errors="replace").partition("|")
-    content = document(_BODY, **{kind: xml}) if kind in _KINDS else document(xml)
+    content = _document_with(given)
     with suppress(Refused, ParseError, ExpatError):
         response = inspect(Package(content))
         contents, usual = Contents(Package(content)), Contents(Package(document(_BODY)))
@@ -38,3 +43,17 @@ def docx_part(given):
             raise AssertionError("an unchanged file has lost something")
         response.losses = compare(contents, usual) | compare(usual, contents)
         msgspec.json.decode(msgspec.json.encode(response), type=Response)
+
+
+def docx_leftovers(given):
+    """Removing the leftovers of a file that opens takes parts and comments, but nothing from its text."""
+    LIMIT.leave_reactor()
+    content = _document_with(given)
+    try:
+        inspect(Package(content))
+        contents = Contents(Package(content))
+    except Refused, ParseError, ExpatError:
+        return
+    with suppress(Refused):
+        cleaned = without_leftovers(Package(content)) or content
+        assert set(compare(contents, Contents(Package(cleaned)))) <= {"part", "comment"}
