@@ -133,5 +133,5 @@ class DeletionTests(SynchronousTestCase):
         self.assertIn("deleted user owner is kept until", self.command("purge"))
         refusal = self.assertRaises(ConfigurationError, self.command, "purge --empty-trash")
         self.assertIn("forms and channels in the trash of every user", str(refusal))
-        self.command("purge --empty-trash --yes")
+        self.assertIn("the trash of Files and Mail", self.command("purge --empty-trash --yes"))
         self.assertTrue(self.servers.wait(self.servers.cloud.deletions.get("owner")).is_kept)

@@ -108,8 +108,8 @@ def _purge(arguments: argparse.Namespace) -> int:
             print("The deleted data is gone from the files of all servers.")
         if cloud.cluster.store.blobs:
             print("A bucket with versioning keeps its deleted objects.")
-        if not arguments.empty_trash:
-            print("Items in the trash can still be restored, and were not purged.")
+        trash = "the trash of Files and Mail" if arguments.empty_trash else "the trash"
+        print(f"Items in {trash} can still be restored, and were not purged.")
         print("Backups are unchanged.")
         return DONE
 
