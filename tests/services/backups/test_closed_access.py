@@ -120,6 +120,17 @@ class ReopeningTests(RuleCase):
         self.assertEqual(self.reopen("all"), ["user/ada account"])
         self.assertEqual([self.account(x).disabled for x in ("ada", "bob")], [True, False])
 
+    def test_a_deletion_before_the_backup_is_no_later_change(self):
+        self.restore(reopened={"all"})
+        self.wait(self.cloud.user_admin.create_app_password("ada", "bob", "phone"))
+        self.wait(self.cloud.accounts.lock("bob", ""))
+        self.repository.close()
+        self.back_up()
+        self.table.rows().clear()
+        self.restore()
+        self.assertEqual(self.reopen("all"), [])
+        self.assertEqual([self.account(x).disabled for x in ("ada", "bob")], [False, True])
+
     def test_a_final_backup_closes_nothing_while_it_is_the_latest(self):
         name = self.repository.latest().name
         self.repository.mark_final(name)

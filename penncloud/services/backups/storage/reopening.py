@@ -59,6 +59,7 @@ class Reopening:
         before, after = await self._closure(()), await self._closure(reopened)
         await audit.record(actor, "reopen access", " ".join(sorted(reopened)))
         changed_people = await self._changed_people()
+        leavers = await self._leavers()
         skipped = []
         for address in sorted(before.substitutes.keys() | after.substitutes.keys()):
             saved = self._saved.cells.get(address)
@@ -68,6 +69,8 @@ class Reopening:
                 continue
             row, column = address
             owner = row.decode().partition("/")[2]
+            if owner in leavers:
+                continue
             is_deleted, is_revoked = changed_people.get(owner, (False, False))
             is_ended = is_deleted or (is_revoked and USER_ROWS.matches(row))
             if is_ended or not await self._write(row, column, old, new):
@@ -79,6 +82,18 @@ class Reopening:
     async def _closure(self, reopened: Collection[str]) -> Closure:
         choices = Choices({*self._closed.reopened, *reopened})
         return await self._saved.close(choices, self._closed.at)
+
+    async def _leavers(self) -> set[str]:
+        """Return the people whose deletion had begun before the backup, and has not been canceled."""
+        found = set()
+        with self._saved.table() as saved:
+            for name in self._saved.people():
+                old = await find_person_account(saved, name)
+                if old and old.is_leaving:
+                    live = await find_person_account(self._table, name)
+                    if live is None or live.is_leaving:
+                        found.add(name)
+        return found
 
     async def _changed_people(self) -> dict[str, tuple[bool, bool]]:
         """Return for each person of the backup whether they were deleted, and revoked, since the restore."""
