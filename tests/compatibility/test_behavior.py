@@ -85,6 +85,9 @@ class BehaviorTests(SynchronousTestCase):
             raise SkipTest("needs slapd and ldap-utils")
         self.compare("onboarding", read_cases(folder="onboarding"))
 
+    def test_the_examples_of_the_manual_have_the_results_of_the_previous_release(self):
+        self.compare("manual", read_cases(folder="manual"))
+
     def test_formulas_keep_the_values_of_the_previous_release(self):
         if not shutil.which("node"):
             raise SkipTest("needs node")
