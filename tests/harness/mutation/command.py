@@ -39,7 +39,8 @@ def main() -> None:
     from tests.harness.mutation.operators import mutants_of
 
     options = _parse_arguments()
-    lines = {} if options.modules else changed_lines(ROOT, options.since)
+    is_whole = options.modules and not options.since
+    lines = {} if is_whole else changed_lines(ROOT, options.since or "HEAD")
     modules = [_module_name(each) for each in options.modules] or list(lines)
     killers = json.loads(_KILLERS.read_text()) if _KILLERS.exists() else {}
     named = _load_tests(usable_modules(options.tests or map(nearest_tests, modules)))
@@ -52,7 +53,7 @@ def main() -> None:
         found, listed = mutants_of(module, target.source), equivalent.get(module, {})
         for name in listed.keys() - {each.name for each in found}:
             print(f"{_EQUIVALENT.name} lists a mutant that does not exist: {module} {name}")
-        found = [each for each in found if options.modules or each.line in lines[module]]
+        found = [each for each in found if is_whole or each.line in lines.get(module, ())]
         mutants += [each for each in found if each.name not in listed]
         skipped[module] = sum(each.name in listed for each in found)
     # A collection in a forked process would copy all pages of its parent.
@@ -77,7 +78,7 @@ def _parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="scripts/mutate", description=__doc__)
     add = parser.add_argument
     add("modules", nargs="*", help="files or modules to mutate (default: the changed lines)")
-    add("--since", default="HEAD", help="the revision to compare with (default: HEAD)")
+    add("--since", help="mutate only the lines that differ from this revision")
     add("--tests", nargs="+", help="packages or modules of tests (default: the nearest package)")
     add("--seconds", type=float, default=5, help="CPU time for the tests of a mutant (default: 5)")
     add("--slack", type=float, default=3, help="extra CPU time before a timeout (default: 3)")
