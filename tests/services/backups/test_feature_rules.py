@@ -32,9 +32,10 @@ from penncloud.services.identity.rows import DELETION_ROW, GROUP_ROW, GROUPS, De
 from penncloud.services.mail.addresses.disabled_users import FORWARD_ROW
 from penncloud.services.mail.lists.rows import LIST_ROWS, ListSettings, Subscriber
 from penncloud.services.mail.mailbox.cells import MAILBOX_ROWS
+from penncloud.services.mail.mailbox.delegates import Delegate
 from penncloud.services.mail.settings.mail_settings import MailSettings
 from penncloud.services.push.devices import DEVICES
-from tests.services.backups.carry_case import USER, CarryCase
+from tests.services.backups.carry_case import NOW, USER, CarryCase
 
 
 def client(*, groups=(), secret="hash", **settings):
@@ -243,6 +244,16 @@ class MailTests(CarryCase):
         )
         unused = replace(to(), forwarding=replace(to().forwarding, keep_copy=False))
         self.assertEqual(settings(unused, to("a@b.c")), (unused, ""))
+
+    def test_delegate_gets_the_earlier_end(self):
+        delegates = partial(self.carry, MAILBOX_ROWS, "folders/delegates")
+        bob = Delegate("bob", 1, NOW + 100)
+        earlier, later, expired = (replace(bob, until=x) for x in (NOW + 1, NOW + 200, NOW))
+        self.assertKeepsClosed(delegates, [bob], None, [], "delegate")
+        self.assertKeepsClosed(delegates, [bob], [earlier], [earlier], "delegate")
+        for present in (bob, later):
+            self.assertEqual(delegates([bob], [present, Delegate("nia", 1, NOW + 1)]), ([bob], ""))
+        self.assertEqual(delegates([expired, expired], []), ([expired, expired], ""))
 
     def test_forward_of_a_disabled_user(self):
         forward = partial(self.carry, FORWARD_ROW, "USER")
