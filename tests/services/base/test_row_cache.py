@@ -8,7 +8,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.cache import usage_by_name
 from penncloud.services.base.concurrency import both
-from penncloud.services.base.records import TEXT, RowCache, RowKind, valid_until
+from penncloud.services.base.records import TEXT, RowCache, RowKind, current_reading, valid_until
 from penncloud.store.client.reads import ReadMethods
 from penncloud.store.table import Unavailable
 from tests.harness.memory_table import READS, MemoryTable
@@ -130,6 +130,24 @@ class RowCacheTests(SynchronousTestCase):
         self.assertEqual(self.warm(outer), 100)
         self.now = 110
         self.assertEqual(self.get(outer), 110)
+
+    def test_each_of_several_results_ends_at_its_own_time(self):
+        async def compute(lifetime_s):
+            valid_until(self.now + lifetime_s)
+            return self.now
+
+        for self.now, expected in ((100, [100, 100]), (109, [100, 100]), (110, [110, 100])):
+            self.assertEqual(self.successResultOf(self.cache.get_each([10, 20], compute)), expected)
+
+    def test_result_from_too_many_rows_to_remember_is_not_kept(self):
+        async def compute():
+            current_reading().add((b"cached/other%d" % n for n in range(10_000)), 0)
+            return await self.first.get(WORD)
+
+        self.cache = RowCache("test", self.table, 10**8, lambda: self.now)
+        self.warm(compute)
+        self.write(self.first, "new")
+        self.assertEqual(self.get(compute), "new")
 
     def test_result_without_an_unavailable_part_is_not_kept(self):
         async def compute():

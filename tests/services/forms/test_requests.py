@@ -5,12 +5,16 @@ from io import BytesIO
 from zipfile import ZipFile
 from zlib import crc32
 
+from attrs import evolve
+
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR
 from penncloud.services.base.migrations import DataVersion, UpgradePending
+from penncloud.services.base.rights import NotAllowed
 from penncloud.services.forms.answers import AnswerChanged, CannotAnswer
+from penncloud.services.forms.decisions import MAX_COMMENT_CHARS
 from penncloud.services.forms.feature import FormsFeature
 from penncloud.services.forms.questions import BadForm, Design
-from penncloud.services.forms.rows import ANSWERS, FILES
+from penncloud.services.forms.rows import ANSWERS, FILES, UNDECIDED
 from tests.harness.clouds import cloud_on
 from tests.services.forms.case import FILE, NOTE, FormsCase, receipt
 
@@ -186,6 +190,59 @@ class DecisionTests(RequestsCase):
         first, last = self.do(self.feature.decisions.pending(self.open(), "", 3))
         rest, end = self.do(self.feature.decisions.pending(self.open(), last, 3))
         self.assertEqual((first + rest, end), ([claims[0], *claims[8:]], ""))
+
+    def pending_notes(self, limit=2):
+        pages, last = [], ""
+        while last or not pages:
+            page, last = self.do(self.feature.decisions.pending(self.open(), last, limit))
+            pages.append("".join(each.values["note"][0] for each in page))
+        return pages
+
+    def test_answers_from_before_the_need_for_approval_are_pending_too(self):
+        self.create(NOTE, allows_several=True)
+        claims = []
+        for name in "abcdefg":
+            self.clock.advance(1)
+            claims.append(self.claim(name, name))
+        self.do(self.revise(needs_approval=True))
+        for each in claims[1:4]:
+            self.do(self.decide(each))
+        self.assertEqual(self.pending_notes(), ["ae", "fg"])
+
+    def test_only_insiders_list_the_pending_answers(self):
+        self.claim("open", "open")
+        for name in "ab":
+            self.do(self.decide(self.claim(name, name)))
+        self.failureResultOf(self.feature.decisions.pending(self.open("cyd"), "", 1), NotAllowed)
+
+    def test_the_index_and_the_size_follow_each_decision(self):
+        answer, row = self.claim("23.40"), self.forms.row(self.form.id)
+        for verdict, pending in (("approved", []), ("reopened", [answer.position])):
+            rest = self.open().totals.size_bytes - self.do(row.read(ANSWERS[answer.id])).size
+            answer = self.do(self.decide(answer, verdict, verdict * len(pending)))
+            size = self.do(row.read(ANSWERS[answer.id])).size
+            self.assertEqual(self.open().totals.size_bytes, rest + size)
+            self.assertEqual(self.do(row.keys(UNDECIDED)), pending)
+
+    def test_the_decision_names_the_editor_and_not_the_owner(self):
+        answer, access = self.claim("23.40"), evolve(self.open(), user="cyd")
+        decide = self.feature.decisions.decide
+        decided = self.do(decide(access, answer.id, answer.version, "approved", ""))
+        self.assertEqual(decided.decision.decider, "cyd")
+
+    def test_decisions_that_do_not_fit_are_refused(self):
+        first, second = self.claim("1", "first"), self.claim("2", "second")
+        self.failureResultOf(self.decide(first, "reopened"), BadForm)
+        self.failureResultOf(self.decide(first, comment="x" * (MAX_COMMENT_CHARS + 1)), BadForm)
+        approved = self.do(self.decide(first, comment="x" * MAX_COMMENT_CHARS))
+        self.do(self.revise(needs_approval=False))
+        self.failureResultOf(self.decide(second), BadForm)
+        self.do(self.decide(approved, "reopened"))
+
+    def test_the_author_cannot_approve_their_own_answer(self):
+        answer, decide = self.claim("999"), self.feature.decisions.decide
+        refused = decide(self.open("bob"), answer.id, answer.version, "approved", "")
+        self.failureResultOf(refused, NotAllowed)
 
 
 class ArchiveTests(RequestsCase):

@@ -5,7 +5,7 @@ from random import Random
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services.base.records import CachedReads, RowCache
+from penncloud.services.base.records import CachedReads, RowCache, current_reading
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.rows import GROUP_ROW, GROUPS, Group, read_all_groups
 from tests.harness.memory_table import READS, MemoryTable
@@ -38,6 +38,43 @@ class CachedGroupTests(SynchronousTestCase):
         requests = self.table.record(READS)
         self.assertIs(self.get(read, times=2), result)
         self.assertEqual([each.kind for each in requests], ["stamps", "get_many", "stamps"])
+
+    def test_result_that_saw_a_group_appear_ends_when_the_group_is_gone(self):
+        async def compute():
+            await self.members("lab")
+            if appearing:
+                self.store("lab", appearing.pop())
+            return await self.members("lab")
+
+        appearing = []
+        self.get(compute)
+        appearing.append("ann")
+        self.assertEqual(self.get(compute), ["ann"])
+        self.successResultOf(self.row.delete(GROUPS["lab"]))
+        self.assertIsNone(self.get(compute))
+
+    def test_result_from_too_many_groups_to_remember_is_not_kept(self):
+        async def compute():
+            others = {(self.row.name, b"other%d" % n): (0, 0) for n in range(10_000)}
+            current_reading().add_cells(others)
+            return await self.members("lab")
+
+        self.cache = RowCache("test", self.table, 10**8, lambda: 0)
+        self.store("lab", "ann")
+        self.get(compute, times=2)
+        self.store("lab")
+        self.assertEqual(self.get(compute), [])
+
+    def test_groups_are_read_each_time_while_their_row_has_no_stamp(self):
+        async def no_stamps(rows, **_):
+            return [0] * len(rows)
+
+        self.store("lab", "ann")
+        self.get(read := partial(self.members, "lab"), times=3)
+        self.table.row_stamps = no_stamps
+        self.get(read)
+        self.store("lab")
+        self.assertEqual(self.get(read), [])
 
     def test_restored_cloud_that_repeats_a_version_ends_a_result(self):
         for members in ((), MANY):
