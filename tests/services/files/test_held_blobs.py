@@ -7,34 +7,12 @@ import random
 
 from penncloud.services.base.blobs import CHUNK_BYTES, EXPIRE_S, chunk_cells
 from penncloud.services.files.tree.entries import ROOT, NameTaken
-from penncloud.store.joint_writer import JointWriter
 from penncloud.store.table import Unavailable
 from tests.harness.memory_table import WRITES
 from tests.services.files import case
-from tests.services.unreliable_table import UnreliableTable
+from tests.services.files.joint_table import JointTable
 
 CONTENT = b"x" * 30_000
-
-
-class JointTable(UnreliableTable, JointWriter):
-    """`fate` returns what happens to the next joint write."""
-
-    def fate(self):
-        return "done"
-
-    def may_write_jointly(self, row):
-        return True
-
-    async def write_jointly(self, new, row, operations):
-        fate = self.fate()
-        if fate == "refused" or await self.get(new.row, new.col):
-            return None
-        if fate != "lost":
-            result = await self.mutate(row, operations)
-            await self.put(new.row, new.col, new.value)
-        if fate != "done":
-            raise Unavailable(fate)
-        return result
 
 
 class HeldBlobTests(case.FilesCase):
