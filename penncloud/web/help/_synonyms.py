@@ -63,6 +63,7 @@ SYNONYMS: Final = (
     ("phone", "mobile", "smartphone"),
     # Servers
     ("machine", "server", "host", "node"),
+    ("machine", "computer"),
     ("storage", "space", "quota"),
     ("relay", "smart host", "smarthost", "relayhost"),
     ("ssl", "tls", "https", "certificate", "cert"),

@@ -59,8 +59,22 @@ class ManualTests(SynchronousTestCase):
             ("admin", "blacklist", "running/spam"),
             ("admin", "move to new server", "running/backup"),
             ("admin", "forgot admin password", "running/accounts"),
+            ("admin", "server died", "running/machines"),
+            ("admin", "photo won't open", "running/damaged-files"),
         ):
             self.assertIn(page, top_pages(manual, Reader(role), question), question)
+
+    def test_questions_of_a_volunteer_find_their_section_first(self):
+        manual = Manual(manual_dir)
+        reader = Reader("admin")
+        for question, section in (
+            ("add another computer", "machines#add-a-machine"),
+            ("new disk", "disks#move-the-contents-to-another-disk"),
+            ("file is corrupted", "damaged-files"),
+            ("new treasurer", "deleting-accounts#when-a-member-leaves"),
+        ):
+            hits, _ = search(manual.pages_for(reader), reader, question, manual.vocabulary)
+            self.assertEqual(hits[0].url, f"/help/running/{section}", question)
 
     def test_terms_of_the_distributed_system_find_the_tour_first(self):
         manual = Manual(manual_dir)
