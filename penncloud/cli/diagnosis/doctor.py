@@ -188,9 +188,8 @@ def _check_host(
             directories.append(str(contents))  # Its server reports its space.
         else:
             advice = mount_advice(contents) or "mount its disk"
-            findings.append(
-                Finding("bad", str(contents), "the contents of files are missing", advice)
-            )
+            text = "is missing, probably because the disk with the contents of files is not mounted"
+            findings.append(Finding("bad", str(contents), text, advice, "missing"))
     findings += map(_check_encryption, dict.fromkeys(directories))
     certificates = sorted(Path(cluster.tls_dir).glob("*.pem")) if cluster.tls_dir else []
     validities = [_check_certificate(path, environment.now()) for path in certificates]

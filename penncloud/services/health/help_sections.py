@@ -70,6 +70,7 @@ SECTIONS: Final = {
     # The check of the hosts, and what `doctor` checks on its own host
     "disks": "running/repair#a-disk-is-full-or-slow",
     "disks:encryption": "running/security#encrypt-the-disks",
+    "disks:missing": "running/disks#the-disk-is-missing",
     "certificates": "running/certificates#internal-certificates",
     "ports": "running/machines#open-the-firewall-between-machines",
     # Features

@@ -6,6 +6,7 @@ import json
 import re
 import sys
 from itertools import count
+from pathlib import Path
 
 from pyotp import TOTP
 
@@ -32,6 +33,7 @@ from penncloud.services.push.feature import PushFeature
 from penncloud.services.push.protocol import Keys, Subscription, new_signing_key, public_key
 from penncloud.store.client.directory import NodeInfo
 from penncloud.store.coordinator import invitations
+from penncloud.store.lsm.store import VALUES
 from penncloud.store.table import Unavailable
 from tests.cli.running.stolen_case import StolenCase
 from tests.harness.guests import add_guest, record_notices
@@ -307,6 +309,17 @@ class CloudTests(StolenCase):
         findings = json.loads(self.penncloud("doctor", "--json", "--data=."))["findings"]
         self.assertEqual([x["id"] for x in findings if not x["help"].startswith("/help/")], [])
         self.assertRegex(self.penncloud("doctor"), r"see \S+/running/backup(\.md)?#turn-on")
+
+    def test_doctor_says_that_a_second_disk_is_not_mounted_and_links_to_the_remedies(self):
+        data = Path(self.mktemp()).resolve()
+        link = data / "storage-1" / VALUES
+        link.parent.mkdir(parents=True)
+        contents = data / "disk" / "penncloud-storage-1-0123456789abcdef"
+        link.symlink_to(contents / VALUES)
+        findings = json.loads(self.penncloud("doctor", "--json", f"--data={data}"))["findings"]
+        [found] = [each for each in findings if each["subject"] == str(contents)]
+        self.assertEqual(found["help"], "/help/running/disks#the-disk-is-missing")
+        self.assertIn("not mounted", found["text"])
 
     def test_doctor_tells_of_encryption_without_a_warning(self):
         findings = json.loads(self.penncloud("doctor", "--json", "--data=."))["findings"]
