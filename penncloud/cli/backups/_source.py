@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 import sys
+from collections.abc import Sequence
 from contextlib import AbstractAsyncContextManager, suppress
 from functools import partial
 from pathlib import Path
@@ -26,10 +27,13 @@ from penncloud.services.backups.storage.contents import Gap
 from penncloud.services.backups.storage.create import cluster_id_for, create_backup
 from penncloud.services.backups.storage.files import lacks_space
 from penncloud.services.backups.storage.layers import CellName
+from penncloud.services.backups.storage.planned import target_of
 from penncloud.services.backups.storage.repository import Manifest, Repository, ShowProgress
 from penncloud.services.cloud import DECLARATIONS, Cloud
 from penncloud.services.common import Common
+from penncloud.services.damage.copies import forget_copies, list_copies
 from penncloud.services.damage.missing import record_missing
+from penncloud.services.damage.report import DamagedCopy
 from penncloud.store.client.connect import StoreTable, started, take_snapshot
 from penncloud.store.coordinator.messages import ClusterView
 from penncloud.store.table import StorageFailed, Unavailable
@@ -129,7 +133,8 @@ class Source:
                 cluster_id = await cluster_id_for(
                     self._table, self._environment, snapshot, repository
                 )
-                return await create_backup(
+                copies = await list_copies(self._table)
+                manifest = await create_backup(
                     snapshot,
                     repository,
                     self._environment,
@@ -145,6 +150,7 @@ class Source:
                     is_private=is_private_host(self.host),
                     progress=show,
                     note_missing=self._note_missing,
+                    recheck=[(each.row, each.column) for each in copies],
                 )
             except OSError as error:
                 if lacks_space(error):
@@ -152,6 +158,9 @@ class Source:
                 raise ConfigurationError(f"{repository.label}: {error.strerror}") from error
             finally:
                 await snapshot.close()
+            if copies:
+                await self._forget_checked(copies, repository)
+            return manifest
 
         manifest = await keep_trying(
             self._environment,
@@ -165,6 +174,13 @@ class Source:
             f" ({manifest.new_bytes:,} bytes new)"
         )
         return manifest
+
+    async def _forget_checked(self, copies: Sequence[DamagedCopy], repository: Repository) -> None:
+        """Forget the damaged copies in a target that has got a new backup."""
+        with suppress(PennCloudError):
+            target, names = target_of(repository), repository.names()
+            checked = [each for each in copies if each.target == target and each.backup in names]
+            await forget_copies(self._table, checked)
 
     async def _note_missing(self, gaps: dict[CellName, Gap]) -> None:
         # A cloud that cannot write needs its backup all the more.

@@ -6,13 +6,16 @@ from collections.abc import Callable
 from itertools import filterfalse
 
 from penncloud.services.backups.storage.lookup import find_values
-from penncloud.services.backups.storage.repository import Repository
+from penncloud.services.backups.storage.planned import target_of
+from penncloud.services.backups.storage.repository import Manifest, Repository
 from penncloud.services.base.damaged_items import CellName, DamagedItem
 from penncloud.services.common import Common
 from penncloud.services.damage.cells import is_any_unreadable, is_missing, list_cells, write_back
+from penncloud.services.damage.copies import record_copies
 from penncloud.services.damage.naming import find_items
 from penncloud.services.damage.notifications import tell_repaired
-from penncloud.services.damage.report import FOLLOW_DAMAGE, Cleared, record_cleared
+from penncloud.services.damage.report import FOLLOW_DAMAGE, Cleared, DamagedCopy, record_cleared
+from penncloud.store.damage import DamagedCell
 
 
 async def repair(
@@ -23,8 +26,13 @@ async def repair(
     `advance` is called after each value. Raises Unavailable and the errors of the target.
     """
     written: dict[CellName, str] = {}
+    copies: list[DamagedCopy] = []
+
+    def note_damage(cell: DamagedCell, manifest: Manifest) -> None:
+        copies.append(DamagedCopy(cell.row, cell.col, target_of(repository), manifest.name))
+
     cells = await list_cells(common.table)
-    found = find_values(repository, filterfalse(is_missing, cells.values()))
+    found = find_values(repository, filterfalse(is_missing, cells.values()), note_damage)
     try:
         while (each := await common.environment.run_in_thread(next, found, None)) is not None:
             cell, manifest, value = each
@@ -34,6 +42,7 @@ async def repair(
     finally:
         # Also if the target has gone away, because the next attempt will not see these cells.
         repaired = await _report(common, written, set(cells), actor) if written else []
+        await record_copies(common.table, copies)
     return repaired
 
 

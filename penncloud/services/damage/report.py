@@ -56,6 +56,15 @@ class MissingCell(Stored, frozen=True):
     column: bytes
 
 
+class DamagedCopy(Stored, frozen=True):
+    """A cell that a repair could not read in the backup with the name `backup` in `target`."""
+
+    row: bytes
+    column: bytes
+    target: str
+    backup: str
+
+
 class State(Stored, frozen=True):
     """The progress of the job, with its attempts to repair the damage.
 
@@ -97,6 +106,11 @@ ITEMS: Final = DAMAGE_ROW.columns(
 )
 MISSING: Final = DAMAGE_ROW.columns(
     "missing/KEY", json_of(MissingCell), "an absent cell with content, by a digest of its name"
+)
+COPIES: Final = DAMAGE_ROW.column(
+    "copies",
+    json_of(tuple[DamagedCopy, ...]),
+    "some cells that a repair could not read in a backup",
 )
 STATE: Final = DAMAGE_ROW.column("state", worded_json_of(State), "the attempts to repair them")
 CLEARED: Final = DAMAGE_ROW.column(

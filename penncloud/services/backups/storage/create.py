@@ -158,12 +158,14 @@ async def create_backup(
     is_private: bool = False,
     progress: ShowProgress = no_progress,
     note_missing: Callable[[dict[CellName, Gap]], Awaitable[None]] = lambda _: succeed(None),
+    recheck: Sequence[CellName] = (),
 ) -> Manifest:
     """Write a backup of a snapshot and return its manifest. `report` receives messages about the progress.
 
     `take_snapshot` returns a later snapshot, which is needed if contents are missing in the first. With
     `is_full`, nothing is shared with earlier backups. `configuration` is saved only with a key, and `plan`
     only with its own. `note_missing` gets the contents that the store does not have, even if there are none.
+    If the previous backup cannot read a cell in `recheck`, nothing is shared with it.
     Raises ContentsMissing unless `allow_missing` or the store is damaged, the errors of `Snapshot`, and
     those of `Files`. Then there is no new backup, but the next call continues.
     """
@@ -207,6 +209,7 @@ async def create_backup(
                 previous: Manifest | None = checkpoint.manifest
             else:
                 previous = None if is_full else _find_previous(repository, cluster_id)
+            await backup.check_cells(previous, recheck)
             if approach.has_damaged_blocks:
                 await backup.skip_damaged_blocks(snapshot, may_fill=approach.may_fill)
             gaps = await backup.write(snapshot, previous, trusts_versions=approach.trusts_versions)
@@ -417,6 +420,11 @@ class _Backup:
     def __attrs_post_init__(self) -> None:
         self._references = ChangedReferences(self._features)
         self._pace = Pace(self._environment)
+
+    async def check_cells(self, previous: Manifest | None, names: Sequence[CellName]) -> None:
+        """Raise BackupDamaged if the previous backup cannot read one of some cells."""
+        if previous is not None and names:
+            await self._in_thread(SavedBackup(self._repository, previous).check_cells, names)
 
     async def skip_damaged_blocks(self, snapshot: Snapshot, *, may_fill: bool) -> None:
         """Skip unreadable blocks. With `may_fill`, an earlier backup supplies their cells."""

@@ -7,7 +7,7 @@ have no index, so that a whole tablet is read. The functions block, and need no 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from itertools import chain
 from operator import itemgetter
 from typing import Protocol
@@ -15,7 +15,7 @@ from typing import Protocol
 import google_crc32c
 
 from penncloud.services.backups.storage.files import BackupDamaged
-from penncloud.services.backups.storage.layers import Run, SavedCell
+from penncloud.services.backups.storage.layers import CellName, Run, SavedCell
 from penncloud.services.backups.storage.repository import (
     Manifest,
     NoSuchBackup,
@@ -66,6 +66,12 @@ class SavedBackup:
     def value(self, cell: SavedCell) -> bytes:
         return self._repository.value(cell)
 
+    def check_cells(self, names: Iterable[CellName]) -> None:
+        """Read those of the cells that the backup has."""
+        for name in names:
+            if (cell := self.get(*name)) is not None:
+                self.value(cell)
+
     def _search(self, tablet: SavedTablet, low: bytes, high: bytes) -> Iterator[Run]:
         if not tablet.may_have(low, high):
             return
@@ -86,18 +92,26 @@ def newest_first(repository: Repository) -> Iterator[SavedBackup]:
 
 
 def find_values[W: Wanted](
-    repository: Repository, wanted: Iterable[W]
+    repository: Repository,
+    wanted: Iterable[W],
+    note_damage: Callable[[W, Manifest], None] = lambda *_: None,
 ) -> Iterator[tuple[W, Manifest, bytes]]:
     """Yield each cell that a backup has with the same size and checksum, with that backup and the value.
 
     The newest backup with an intact copy is used. Versions are not compared, because a restore changes them.
+    `note_damage` gets each cell that a backup cannot read.
     """
     missing = sorted(wanted, key=lambda cell: keys.pack(cell.row, cell.col))
     backups = newest_first(repository)
     while missing and (backup := next(backups, None)):
         searched, missing = missing, []
         for cell in searched:
-            if (value := intact_value(backup, cell)) is None:
+            try:
+                value = _matching_value(backup, cell)
+            except BackupDamaged:
+                note_damage(cell, backup.manifest)
+                value = None
+            if value is None:
                 missing.append(cell)
             else:
                 yield cell, backup.manifest, value
@@ -106,9 +120,13 @@ def find_values[W: Wanted](
 def intact_value(backup: SavedBackup, wanted: Wanted) -> bytes | None:
     """Return the value of a cell if a backup has it with the same size and checksum."""
     with contextlib.suppress(BackupDamaged):
-        cell = backup.get(wanted.row, wanted.col)
-        if cell is not None and cell.size == wanted.size:
-            value = backup.value(cell)
-            if google_crc32c.value(value) == wanted.crc32c:
-                return value
+        return _matching_value(backup, wanted)
     return None
+
+
+def _matching_value(backup: SavedBackup, wanted: Wanted) -> bytes | None:
+    cell = backup.get(wanted.row, wanted.col)
+    if cell is None or cell.size != wanted.size:
+        return None
+    value = backup.value(cell)
+    return value if google_crc32c.value(value) == wanted.crc32c else None

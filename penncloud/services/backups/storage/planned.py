@@ -57,12 +57,15 @@ LOCK_WAIT_S: Final = 150
 _LOCK_RETRY_S: Final = 10
 
 
+def target_of(repository: Repository) -> str:
+    return repository.label if is_bucket(repository.label) else os.path.abspath(repository.label)
+
+
 def made_of(repository: Repository, manifest: Manifest, shares_disk: bool | None = None) -> Made:
-    target = repository.label if is_bucket(repository.label) else os.path.abspath(repository.label)
     return Made(
         name=manifest.name,
         at=manifest.at,
-        target=target,
+        target=target_of(repository),
         bytes=manifest.bytes,
         new_bytes=manifest.new_bytes,
         missing=manifest.missing,
