@@ -102,6 +102,10 @@ class Environment:
         if removals and own is not None and not is_removed(removals, own.name.id):
             own.removed.add(removals, self.now(), self.entropy)
 
+    def refuses(self, node_id: str) -> bool:
+        """Return whether a server is on a machine that was removed from the cloud."""
+        return self.credentials is not None and bool(self.credentials.removed.refusal(node_id))
+
     def proxy_tokens(self, secret: str) -> list[str]:
         """Return the tokens that prove that a request came through one of the cloud's load balancers.
 

@@ -23,7 +23,7 @@ from twisted.python.failure import Failure
 from penncloud.platform.config import Cluster, Role
 from penncloud.platform.environment import Environment
 from penncloud.platform.i18n import tr
-from penncloud.platform.tls.removed_machines import Removals
+from penncloud.platform.tls.removed_machines import Removals, is_removed
 from penncloud.rpc.client import RpcClient
 from penncloud.rpc.coordinators import CoordinatorConnections
 from penncloud.rpc.errors import CallFailed, Disconnected, RpcBusy, RpcError
@@ -404,7 +404,7 @@ class Registration:
         self.incarnation = new_incarnation(environment) if incarnation is None else incarnation
         self._environment = environment
         self._proxy_secret = info.proxy_token
-        self._configured = frozenset(cluster.coordinators)
+        self._configured = set(cluster.coordinators)
         self._on_assign = on_assign
         self._replicas = replicas
         self._mail = mail
@@ -424,6 +424,8 @@ class Registration:
         )
         # The last `Coordinators` message from each coordinator.
         self._groups: dict[RpcClient, Coordinators] = {}
+        # The address of each coordinator that has been a member, by its id.
+        self._addresses: dict[str, str] = {}
 
     def start(self) -> None:
         """Connect and register. Raises ConfigurationError if TLS is needed and not configured."""
@@ -516,11 +518,16 @@ class Registration:
         self._environment.refuse_machines(group.removed)
         self._update_proxy_token()
         before = {each.address for each in clients}
+        self._addresses |= group.members
+        # The last message of a coordinator that has died with its machine still lists it.
+        gone = {x for x in self._addresses if x != group.sender and is_removed(group.removed, x)}
         members = {
             node_id: address
             for known in self._groups.values()
             for node_id, address in known.members.items()
+            if node_id not in gone
         }
+        self._configured -= {self._addresses[each] for each in gone} - {*members.values()}
         for each in list(clients):
             is_member = each.address in members.values()
             if each.address not in self._configured and (not is_member or self._is_duplicate(each)):

@@ -14,6 +14,7 @@ from twisted.trial.unittest import SynchronousTestCase, TestCase
 from penncloud.platform.config import Cluster, Storage
 from penncloud.platform.connections.listening import listen
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.tls.removed_machines import Removals
 from penncloud.rpc.errors import CallFailed, Disconnected
 from penncloud.rpc.protocol import Calls, RpcProtocol
 from penncloud.rpc.registration import (
@@ -192,6 +193,37 @@ class RegistrationTests(TestCase):
         await one.pongs.get()
         self.assertEqual(told[-1], [f"localhost:{ports[0]}"])
         self.assertEqual(len(self.registration.coordinators.connections), 1)
+
+    async def test_gives_up_the_coordinators_of_removed_machines(self) -> None:
+        """A coordinator that has died never says that it is no member."""
+        one, configured, learned = _Coordinator(), _Coordinator(), _Coordinator()
+        addresses = []
+        for each in (one, configured, learned):
+            listening = await listen(reactor, "127.0.0.1", 0, each.factory)
+            self.addCleanup(listening.stopListening)
+            host: Any = listening.getHost()
+            addresses.append(f"127.0.0.1:{host.port}")
+        told: list[Sequence[str]] = []
+        cluster = Cluster(coordinators=addresses[:2])
+        registration = Registration(
+            environment(reactor), cluster, INFO, on_coordinators=told.append
+        )
+        registration.start()
+        self.addCleanup(lambda: Deferred.fromCoroutine(registration.stop()))
+        ids = "coordinator-1", "coordinator-201", "coordinator-301"
+        members = dict(zip(ids, addresses, strict=True))
+        connections = []
+        for node_id, each in zip(ids, (one, configured, learned), strict=True):
+            connection, _ = await each.registered.get()
+            connection.notify(Coordinators(node_id, members))
+            connection.notify(Ping(1))
+            await each.pongs.get()
+            connections.append(connection)
+        removed: Removals = {2: frozenset(), 3: frozenset()}
+        connections[0].notify(Coordinators(ids[0], {ids[0]: addresses[0]}, removed))
+        connections[0].notify(Ping(2))
+        await one.pongs.get()
+        self.assertEqual(told[-1], addresses[:1])
 
     async def test_calls_another_coordinator(self) -> None:
         """After NOT_LEADER the next coordinator is called, also by later calls."""

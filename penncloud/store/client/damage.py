@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from msgspec.structs import replace
 from twisted.internet.defer import Deferred, gatherResults
 
 from penncloud.platform.config import Cluster
@@ -25,10 +26,9 @@ async def list_damage(
     after: DamagedCell | None,
 ) -> Damage:
     """Ask all storage servers. Raises Unavailable if no coordinator answers."""
-    directory = CoordinatorClient(environment, cluster)
+    directory = CoordinatorClient(environment, replace(cluster, coordinators=list(coordinators)))
     directory.start()
     try:
-        directory.use_coordinators(coordinators)
         view = await directory.view()
     finally:
         await directory.stop()

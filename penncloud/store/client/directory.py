@@ -206,6 +206,8 @@ class CoordinatorClient:
         calls.on_notification(NodesChanged, self._nodes_changed)
         hooks = Hooks(opened=self._connection_changed, closed=self._connection_changed)
         self._coordinators = CoordinatorConnections(environment, cluster, calls, hooks)
+        # The id of the last known coordinator at each configured address, or "".
+        self._configured = dict.fromkeys(cluster.coordinators, "")
         self._source: RpcProtocol | None = None
         self._nodes: list[NodeInfo] | None = None
         self._callbacks = CallbackList()
@@ -227,10 +229,13 @@ class CoordinatorClient:
         await self._coordinators.stop()
 
     def use_coordinators(self, addresses: Sequence[str]) -> None:
-        """Use the coordinators at these addresses (host:port) and the configured ones."""
+        """Use the coordinators at these addresses (host:port) and the configured ones that remain."""
         if not self._coordinators.clients:
             return  # stopped
-        wanted = {*self._cluster.coordinators, *addresses}
+        wanted = set(addresses)
+        for address, node_id in self._configured.items():
+            if address not in wanted and not self._environment.refuses(node_id):
+                wanted.add(address)
         for client in list(self._coordinators.clients):
             if client.address not in wanted:
                 self._coordinators.remove(client)
@@ -393,6 +398,7 @@ class CoordinatorClient:
         self._callbacks.call(nodes)
 
     def _use_coordinators_of(self, nodes: Sequence[NodeInfo]) -> None:
-        addresses = [address_text(n.host, n.port) for n in nodes if n.role == "coordinator"]
-        if addresses:  # a coordinator without a group does not know any
-            self.use_coordinators(addresses)
+        ids = {address_text(n.host, n.port): n.id for n in nodes if n.role == "coordinator"}
+        self._configured |= {address: ids[address] for address in ids.keys() & self._configured}
+        if ids:  # a coordinator without a group does not know any
+            self.use_coordinators(list(ids))

@@ -43,8 +43,8 @@ class TabletLocator:
         self.use_coordinators(())
 
     def use_coordinators(self, addresses: Sequence[str]) -> None:
-        """Use the coordinators at these addresses and the configured ones."""
-        wanted = dict.fromkeys([*self._configured, *addresses])
+        """Use the coordinators at these addresses, or the configured ones if there are none."""
+        wanted = dict.fromkeys(addresses or self._configured)
         for address in [each for each in self._coordinators if each not in wanted]:
             self._coordinators.pop(address).close()
         for address in wanted:

@@ -16,6 +16,7 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.platform.config import Cluster
 from penncloud.platform.connections.listening import listen
+from penncloud.platform.environment import Environment
 from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.protocol import Calls, RpcProtocol
 from penncloud.rpc.server import RpcServerFactory
@@ -102,10 +103,33 @@ class DirectoryTests(TestCase):
     def _stop(self, one: _Coordinator) -> Deferred[None]:
         return Deferred.fromCoroutine(one.stop())
 
+    def _addresses(self) -> list[str]:
+        return [each.address for each in self.directory._coordinators.clients]
+
     def _subscribe(self) -> DeferredQueue[Sequence[str]]:
         states: DeferredQueue[Sequence[str]] = DeferredQueue()
         self.directory.subscribe(lambda nodes: states.put([f"{n.id} {n.state}" for n in nodes]))
         return states
+
+    async def test_a_configured_coordinator_is_given_up_when_its_machine_is_removed(self) -> None:
+        staying, leaving = await self._start("a", "b")
+        states = self._subscribe()
+        connection = await staying.subscribers.get()
+        await states.get()
+        nodes = [
+            NodeInfo("coordinator", each.node.id, "127.0.0.1", each.port, 1, "live")
+            for each in (staying, leaving)
+        ]
+        removed: set[str] = set()
+        self.patch(Environment, "refuses", lambda _, node_id: node_id in removed)
+        for listed in (nodes, nodes[:1]):
+            connection.notify(NodesChanged(listed))
+            await states.get()
+            self.assertEqual(len(self._addresses()), 2)
+        removed.add("b")
+        connection.notify(NodesChanged(nodes[:1]))
+        await states.get()
+        self.assertEqual(self._addresses(), [f"127.0.0.1:{staying.port}"])
 
     async def test_second_coordinator_answers(self) -> None:
         """If a coordinator is stopped, another one is called."""

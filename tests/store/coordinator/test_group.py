@@ -304,6 +304,9 @@ class GroupTests(TestCase):
             await locator.map()
         locator.use_coordinators(told[-1])
         self.assertEqual((await locator.map()).tablets, ())
+        others = [each for each in told[-1] if each not in first_alone.coordinators]
+        locator.use_coordinators(others)
+        self.assertCountEqual(locator.coordinators, others)
 
     async def test_group_of_five_survives_two_failures(self) -> None:
         await self._start(1, 2, 3)
