@@ -295,6 +295,18 @@ class AutomaticBackupTests(BackupTestCase):
         self.run_now(self.plans.record_progress(None))
         self.assertNotEqual(self.run_now(self.plans.status()).problem, "")
 
+    def test_a_killed_run_is_not_shown_as_running(self):
+        async def be_killed(environment, agent):
+            await self.plans.record_progress(RunProgress("backup", 0.6, self.now))
+            raise BackupFailed("it was killed")
+
+        self.cloud.features[-1] = BackupPlanFeature(self.cloud, be_killed)
+        self.run_now(self.plans.set("admin", self.plan))
+        self.failureResultOf(self.jobs(), BackupFailed)
+        status = self.run_now(self.plans.status())
+        self.assertEqual((status.running, status.progress), (False, None))
+        self.assertIn("it was killed", status.problem)
+
     def manual_backups(self, count):
         self.recovery_key = self.run_now(self.plans.set("admin", self.plan))
         with closing(Repository(self.root, self.recovery_key)) as self.repository:

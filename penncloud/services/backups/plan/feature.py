@@ -125,7 +125,12 @@ class BackupPlanFeature(Feature):
         due = None if stored is None else next_run(stored.plan, state, environment.now())
         if stored is None or due is None or due > environment.now():
             return due
-        await self._run_at_agent(environment, await self.find_agent(stored.plan))
+        try:
+            await self._run_at_agent(environment, await self.find_agent(stored.plan))
+        except BackupFailed:
+            # A killed run has left its progress behind. One that still runs records it again.
+            await self.plans.record_progress(None)
+            raise
         stored, state = await self.plans.read()
         due = None if stored is None else next_run(stored.plan, state, environment.now())
         return None if due is None else max(due, environment.now() + _PAUSE_S)
