@@ -167,7 +167,8 @@ def _machines_text(view: ClusterView, releases: Mapping[str, Release], now: floa
     table = format_table(("MACHINE", "HOST", "STATE", "COPIES", "SERVERS"), rows)
     # Not a column: scripts take the rest of a row for its servers.
     known = [f"Release of {name}: {each.text(now)}" for name, each in releases.items()]
-    space = describe_space(view.space) if view.space else []
+    dead = {node.id for node in view.nodes if node.state == "dead"}
+    space = describe_space(view.space, dead) if view.space else []
     return "\n".join([table, "", *known, *space, survival(view).sentence, *removal_hints(view)])
 
 

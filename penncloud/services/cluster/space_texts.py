@@ -2,19 +2,28 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Final
 
 from penncloud.platform.i18n import Listed, Size, tr
 from penncloud.platform.text.sizes import size_text
-from penncloud.store.placement.capacity import Space, file_systems
+from penncloud.store.placement.capacity import Space, file_systems, space_of
 
 LARGER_DISKS: Final = tr("enlarge the smallest disks, or replace their machines with larger ones")
 
 
-def describe_space(space: Space) -> list[str]:
-    """Return the lines of `penncloud status` about the space."""
+def describe_space(space: Space, dead: Collection[str]) -> list[str]:
+    """Return the lines of `penncloud status` about the space, which includes that of the `dead` servers."""
     used, free = size_text(space.used_bytes), size_text(space.free_bytes)
     lines = [f"Space: {used} used, {free} free."]
+    live = [disk for disk in space.disks if disk.server not in dead]
+    left_bytes = space_of(live, space.used_bytes, space.copies).free_bytes if live else 0
+    if len(live) < len(space.disks) and left_bytes < space.free_bytes:
+        down = [disk.server for disk in space.disks if disk.server in dead]
+        condition = f"{', '.join(down)} {'is' if len(down) == 1 else 'are'} down"
+        lines = [
+            f"Space: {used} used, {size_text(left_bytes)} free while {condition}, otherwise {free}."
+        ]
     if space.optional:
         lines.append(f"Note: {replica_limit(space)}.")
     return lines

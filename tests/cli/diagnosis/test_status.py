@@ -30,6 +30,13 @@ class MachineTests(SynchronousTestCase):
             as_text(known), r"Space: 100\S* GB used, 300\S* GB free.\nNote: m3: too little"
         )
 
+    def test_space_that_needs_a_dead_machine(self):
+        four = [replace(x, server=f"storage-{x.joined}") for x in disks(*[300 * GB] * 4)]
+        space = space_of(four, 100 * GB, 3)
+        self.assertNotIn("down", as_text(replace(view(THREE, THREE, THREE), space=space)))
+        text = as_text(replace(view(THREE, THREE, [2, 3], dead=[1]), space=space))
+        self.assertRegex(text, r"used, 200\S* GB free while storage-1 is down, otherwise 300")
+
     def test_json(self):
         document = json.loads(format_json(**as_document(view(THREE, THREE, [2, 3], dead=[1]))))
         self.assertEqual(
