@@ -7,6 +7,7 @@ from typing import Annotated, Final, cast
 import msgspec
 from msgspec import Meta
 
+from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.idempotency import KEPT_DAYS
 from penncloud.services.base.rights import Edit, Level, Read
 from penncloud.services.files.contents.text_formats import NotEditable
@@ -19,19 +20,23 @@ from penncloud.services.files.tree.entries import Denied, ReadOnly
 from penncloud.services.files.writing.locked_files import FileLocked
 from penncloud.services.formats.readings import chosen_codec
 from penncloud.services.sheets.model import MAX_TEXT_LENGTH, Value, is_too_long
-from penncloud.services.sheets.spreadsheets import CannotOpen, NoSuchSheet
+from penncloud.services.sheets.spreadsheets import CannotOpen, NoSuchSheet, kind_of
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.application import Application, json_response
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.encodings import UNKNOWN_ENCODING, Encoding
 from penncloud.web.core.endpoints import Body, IdempotencyKey, Refusal
-from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._api import NO_SUCH_FILE
 from penncloud.web.files._entries import with_error_responses
 from penncloud.web.files.documents._page import DOCUMENT_URL, open_document
 
 api = Endpoints("files")
+
+
+class _BadValue(PennCloudError):
+    """A value of a request cannot be stored in the file."""
+
 
 _MAX_BODY_BYTES: Final = 500_000
 _READING: Final = (
@@ -43,6 +48,7 @@ _READING: Final = (
 )
 _WRITING: Final = (
     *_READING,
+    Refusal(400, "invalid_request", _BadValue),
     Refusal(403, "read_only", ReadOnly),
     Refusal(409, "would_damage", WouldDamage),
     Refusal(413, "too_large", BadChange),
@@ -89,7 +95,7 @@ async def set_cells(
     if not range.strip():
         raise BadRange("the range is empty")
     await cells.choose_codec(chosen_codec(encoding))
-    return WrittenCells(await cells.write(Place.parse(range), _rows(body), appends=False))
+    return WrittenCells(await cells.write(Place.parse(range), _rows(body, path), appends=False))
 
 
 @api.route(
@@ -107,13 +113,17 @@ async def append_rows(
     """Append rows below the last value of a sheet or above its totals, only once for each Idempotency-Key."""
     cells, key = await _open(call, path, Edit), call.uid(idempotency_key)
     await cells.choose_codec(chosen_codec(encoding))
-    written = await cells.write(Place.parse(range), _rows(body), appends=True, request_id=key)
+    rows = _rows(body, path)
+    written = await cells.write(Place.parse(range), rows, appends=True, request_id=key)
     return WrittenCells(written)
 
 
-def _rows(body: CellValues) -> list[list[Value]]:
-    if any(is_too_long(each) for row in body.values for each in row):
-        raise WebError(400, f"A cell holds at most {MAX_TEXT_LENGTH} UTF-16 code units.")
+def _rows(body: CellValues, path: str) -> list[list[Value]]:
+    texts = [each for row in body.values for each in row if isinstance(each, str)]
+    if any(map(is_too_long, texts)):
+        raise _BadValue(f"A cell holds at most {MAX_TEXT_LENGTH} UTF-16 code units.")
+    if kind_of(path) == "csv" and any("\0" in each for each in texts):
+        raise _BadValue("A CSV file cannot hold the character U+0000.")
     return body.values
 
 

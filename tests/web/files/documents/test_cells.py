@@ -69,6 +69,12 @@ class CellTests(SheetCase):
         self.check_text(TABLE)
         self.assertIn("range", self.cells("POST", "", [["👍" * 16_383 + "a"]]).json)
 
+    def test_a_csv_file_refuses_a_null_character(self):
+        for method in ("PUT", "POST"):
+            answer = self.cells(method, "range=A1", [["a\0b"]])
+            self.assertEqual(answer.json.get("error", {}).get("code"), "invalid_request")
+        self.check_text(TABLE)
+
     def test_repeated_request_appends_once(self):
         answers = [
             self.cells("POST", "", [["Cy", 1]], **{"idempotency-key": key}).json for key in "aab"
