@@ -10,6 +10,11 @@ python_version=$(<"$root/.python-version")
 
 say() { printf '%s\n' "$*" >&2; }
 
+# handle_help ARGUMENT...: for -h or --help, prints the first comment of the script, and exits.
+handle_help() {
+    case ${1-} in -h | --help) exec sed -n '2,/^set/s/^# //p' "$0" ;; esac
+}
+
 # apt_install PACKAGE...: installs packages. Fails without root or apt.
 apt_install() {
     [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null || return 1
