@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 import sys
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Iterable
 from typing import Any, Final, NoReturn, TextIO
 
 from twisted.internet.defer import Deferred
@@ -40,10 +40,10 @@ async def awaited_preview(
     return await Deferred.fromCoroutine(making).addTimeout(wait_s, clock, onTimeoutCancel=give_up)
 
 
-def failed_preview(error: Exception) -> Preview:
-    """Return what to show instead of a preview that has failed, since the action must remain possible."""
-    text = f"The consequences cannot be listed: {error}"
-    return Preview.of([Consequence("unknown", "preview", "", text)])
+def failed_preview(found: Iterable[Consequence], error: Exception) -> Preview:
+    """Return what a preview has found before it failed, since the action must remain possible."""
+    text = f"Some consequences cannot be listed: {error}"
+    return Preview.of([*found, Consequence("unknown", "preview", "", text)])
 
 
 def print_preview(preview: Preview, *, is_dry_run: bool) -> None:

@@ -13,7 +13,7 @@ from penncloud.platform.i18n import current_username
 from penncloud.services.applications.access import find_standing
 from penncloud.services.applications.clients import ClientSettings
 from penncloud.services.applications.feature import ApplicationsFeature
-from penncloud.services.base.consequences import Action
+from penncloud.services.base.consequences import Action, collect, ignore_found
 from penncloud.services.base.rights import SYSTEM, Right
 from penncloud.services.calendars.calendars import ROOMS
 from penncloud.services.calendars.feature import CalendarsFeature
@@ -409,7 +409,8 @@ class CalendarShareTests(SynchronousTestCase):
         view = world.run(cloud.calendars.as_owner("heir"))
         world.run(feature.sharing.share(view, ["club"], "busy"))
         world.run(feature.sharing.share(view, ["other"], "read"))
-        found = world.run(feature.consequences(Action.removal("club", ["leavy", "other"])))
+        consequences = feature.consequences(Action.removal("club", ["leavy", "other"]))
+        found = world.run(collect([consequences], ignore_found))
         self.assertEqual([each.subject.rpartition("/")[2] for each in found], ["leavy"])
 
 

@@ -31,7 +31,7 @@ from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.i18n import account_name
 from penncloud.platform.text.sizes import size_text
 from penncloud.services.applications.feature import ApplicationsFeature
-from penncloud.services.base.consequences import Action
+from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.base.declarations import Inheritance
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.cloud import Cloud
@@ -167,14 +167,16 @@ async def show_preview(cloud: Cloud, action: Action, arguments: argparse.Namespa
     Only a dry run raises the errors of the preview. A real action reports its own refusals, and must be
     possible while a part of the data is unavailable or damaged.
     """
+    found: list[Consequence] = []
     try:
-        making, clock = cloud.previews.of(action, actor=actor()), cloud.environment.reactor
+        making = cloud.previews.of(action, actor=actor(), on_found=found.append)
+        clock = cloud.environment.reactor
         preview = await awaited_preview(making, clock, is_dry_run=arguments.dry_run)
     except Exception as error:
         if arguments.dry_run:
             raise
         if not isinstance(error, _REFUSALS):
-            print_preview(failed_preview(error), is_dry_run=False)
+            print_preview(failed_preview(found, error), is_dry_run=False)
     else:
         print_preview(preview, is_dry_run=arguments.dry_run)
     return not arguments.dry_run

@@ -30,7 +30,7 @@ from penncloud.cli.data._import_origin import read_password
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.i18n import account_name
 from penncloud.platform.stored import known_fields
-from penncloud.services.base.consequences import Preview
+from penncloud.services.base.consequences import Consequence, Preview
 from penncloud.services.base.findings import worst_level
 from penncloud.services.cloud import Cloud
 from penncloud.services.formats.times import utc_time
@@ -195,15 +195,16 @@ async def _follow(
     consent: Consent,
     plan: Plan,
 ) -> int:
+    found: list[Consequence] = []
     try:
         preview = await awaited_preview(
-            admin.consequences(plan),
+            admin.consequences(plan, found.append),
             admin.clock,
             is_dry_run=arguments.dry_run,
             wait_s=_PREVIEW_WAIT_S,
         )
     except Exception as error:  # noqa: BLE001 - it reads data that the sync does not need
-        preview = failed_preview(error)
+        preview = failed_preview(found, error)
     _print_plan(arguments, plan, preview)
     if plan.losses:
         advice = f"run `penncloud ldap sync --previewed {plan.code}`"

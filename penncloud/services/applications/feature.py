@@ -129,15 +129,12 @@ class ApplicationsFeature(Feature):
             listed = [{"name": x.client.name, "last_login": utc_time(x.last_login)} for x in uses]
             yield json_file("used.json", listed)
 
-    async def consequences(self, action: Action) -> Sequence[Consequence]:
+    async def consequences(self, action: Action) -> AsyncIterator[Consequence]:
         if action.is_group:
-            return [each async for each in lost_applications(self._common, self.clients, action)]
-        warning = await self.access_warning(action.name)
-        return (
-            [Consequence("unknown", "application", account_name(action.name), warning)]
-            if warning
-            else []
-        )
+            async for each in lost_applications(self._common, self.clients, action):
+                yield each
+        elif warning := await self.access_warning(action.name):
+            yield Consequence("unknown", "application", account_name(action.name), warning)
 
     def inheritance(self) -> Inheritance:
         return Inheritance()

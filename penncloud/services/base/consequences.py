@@ -7,11 +7,12 @@ and the API show the same `Preview`.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterable
+from collections.abc import AsyncIterator, Callable, Collection, Iterable
 from typing import Final, Literal
 
 import msgspec
 
+from penncloud.services.base.concurrency import gather
 from penncloud.services.base.records import AccountKey
 
 # loss: somebody loses data, access or mail. change: it continues differently. unknown: we cannot tell.
@@ -73,6 +74,29 @@ class Consequence(msgspec.Struct, frozen=True):
     kind: str
     subject: str
     text: str
+
+
+# Gets each consequence as soon as it is known, for a caller that may not wait for the whole preview.
+OnFound = Callable[[Consequence], None]
+
+
+def ignore_found(consequence: Consequence) -> None:
+    """An `OnFound` that does nothing."""
+
+
+async def collect(
+    sources: Iterable[AsyncIterator[Consequence]], on_found: OnFound
+) -> list[Consequence]:
+    """Read sources concurrently, so that a slow or failing one holds up no other. Keep their order."""
+
+    async def read(source: AsyncIterator[Consequence]) -> list[Consequence]:
+        found = []
+        async for each in source:
+            on_found(each)
+            found.append(each)
+        return found
+
+    return [each for found in await gather(map(read, sources)) for each in found]
 
 
 class Preview(msgspec.Struct, frozen=True):

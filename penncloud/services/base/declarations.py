@@ -317,12 +317,14 @@ class Feature:
         has_data = type(self).delete is not Feature.delete or any(x.is_owned for x in self.rows)
         return Inheritance(deleted=(self.name,) if has_data else ())
 
-    async def consequences(self, action: Action) -> Sequence[Consequence]:
+    async def consequences(self, action: Action) -> AsyncIterator[Consequence]:
         """Describe what deleting, disabling or removing will do to this feature's data. Write nothing.
 
-        It is not called for a rename. Raises a PennCloudError if this feature would refuse the action.
+        Yield what is cheap to find first, because an urgent action does not wait for the rest. It is not
+        called for a rename. Raises a PennCloudError if this feature would refuse the action.
         """
-        return ()
+        return
+        yield
 
     async def check_transfer(self, owner: str, new_owner: str) -> int:
         """Return the bytes that `hand_over` would add to the new owner's usage. This changes no data.

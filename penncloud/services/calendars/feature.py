@@ -229,9 +229,8 @@ class CalendarsFeature(Feature):
         if preferences := await exported_preferences(self.calendars, owner):
             yield preferences
 
-    async def consequences(self, action: Action) -> Sequence[Consequence]:
-        found = calendar_consequences(self._common, self.calendars, self.links, action)
-        return [each async for each in found]
+    def consequences(self, action: Action) -> AsyncIterator[Consequence]:
+        return calendar_consequences(self._common, self.calendars, self.links, action)
 
     def inheritance(self) -> Inheritance:
         return Inheritance(

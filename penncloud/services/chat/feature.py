@@ -266,9 +266,8 @@ class ChatFeature(Feature):
             names.append("deleted chat messages")
         return names
 
-    async def consequences(self, action: Action) -> Sequence[Consequence]:
-        found = ChatConsequences(self._table, self.lists, self.of_groups, self.webhooks).of(action)
-        return [each async for each in found]
+    def consequences(self, action: Action) -> AsyncIterator[Consequence]:
+        return ChatConsequences(self._table, self.lists, self.of_groups, self.webhooks).of(action)
 
     def inheritance(self) -> Inheritance:
         # A user's messages stay, and the preview tells about a group's channel.

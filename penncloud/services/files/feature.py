@@ -210,9 +210,8 @@ class FilesFeature(Feature):
             saved.files.tree(owner), tree, restoration, self.documents, self.sheets
         ).run()
 
-    async def consequences(self, action: Action) -> Sequence[Consequence]:
-        found = file_consequences(self._common, self._trees, self._links, action)
-        return [each async for each in found]
+    def consequences(self, action: Action) -> AsyncIterator[Consequence]:
+        return file_consequences(self._common, self._trees, self._links, action)
 
     def inheritance(self) -> Inheritance:
         return Inheritance(

@@ -206,9 +206,8 @@ class FormsFeature(Feature):
                     path = f"answered/{asked.id}-{answer.short_id}.json"
                     yield json_file(path, _exported(asked.design, answer))
 
-    async def consequences(self, action: Action) -> Sequence[Consequence]:
-        found = form_consequences(self._common, self.forms, self.links, action)
-        return [each async for each in found]
+    def consequences(self, action: Action) -> AsyncIterator[Consequence]:
+        return form_consequences(self._common, self.forms, self.links, action)
 
     def inheritance(self) -> Inheritance:
         return Inheritance(given=(self.usage_label,))

@@ -941,6 +941,11 @@ class Accounts:
                 return True
         return False
 
+    async def is_last_administrator(self, account: Account) -> bool:
+        if not account.is_enabled_admin:
+            return False
+        return not await self.has_administrator(lambda each: each.name != account.name)
+
     async def needs_first_administrator(self, name: str) -> bool:
         """Return whether the initial administrator account `name` must be created.
 

@@ -319,18 +319,14 @@ class UserAdministration:
             raise AlwaysAdministrator(
                 tr("{admin} is always an administrator. You can disable the account.", admin=ADMIN)
             )
-        if not administrator and await self._is_last_administrator(name):
+        account = await get_account(self._table, name)
+        if not administrator and await self._accounts.is_last_administrator(account):
             raise LastAdministrator
         await self._accounts.set_administrator(name, administrator)
         action = f"{'grant' if administrator else 'remove'} administrator rights"
         await self._audit.record(actor, action, name)
         if not administrator:
             await self._revocations.follow_lost_role(name)
-
-    async def _is_last_administrator(self, name: str) -> bool:
-        if not (await get_account(self._table, name)).is_enabled_admin:
-            return False
-        return not await self._accounts.has_administrator(lambda each: each.name != name)
 
     async def set_quota(
         self, actor: str, name: str, quota: int | None, base: Base = NO_BASE

@@ -115,6 +115,12 @@ async def _of_account(
             if invitation.creator == name:
                 text = tr("The invitation “{note}” is revoked.", note=invitation.note)
                 yield Consequence("loss", "invitation", invitation.id, text)
+    if not is_deleted and await services.accounts.is_last_administrator(account):
+        text = tr(
+            "No administrator is left, and alerts reach nobody. To appoint one, run "
+            "`penncloud user admin NAME`."
+        )
+        yield Consequence("loss", "administrator", account_name(name), text)
     # Guests have no index by inviter.
     names = [each async for each in guest_names(services.table)]
     reads = (find_guest(services.table, each) for each in names)

@@ -268,9 +268,8 @@ class IdentityFeature(Feature):
             names.append("the quota, roles and other settings of the account or group")
         return names
 
-    async def consequences(self, action: Action) -> Sequence[Consequence]:
-        found = identity_consequences(self._services, self.api_tokens, action)
-        return [each async for each in found]
+    def consequences(self, action: Action) -> AsyncIterator[Consequence]:
+        return identity_consequences(self._services, self.api_tokens, action)
 
     def inheritance(self) -> Inheritance:
         return Inheritance(deleted=(trc("data of a deleted account", "memberships"),))

@@ -47,8 +47,10 @@ class JoiningFeature(Feature):
         await self._renewals.request(user)
         return {}
 
-    async def consequences(self, action: Action) -> Sequence[Consequence]:
-        return [] if action.is_group else [x async for x in self._renewals.consequences(action)]
+    async def consequences(self, action: Action) -> AsyncIterator[Consequence]:
+        if not action.is_group:
+            async for each in self._renewals.consequences(action):
+                yield each
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         if address := await self.addresses.address_of(owner):

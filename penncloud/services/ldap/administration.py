@@ -9,7 +9,7 @@ from attrs import frozen
 from penncloud.platform.i18n import account_name, tr
 from penncloud.platform.stored import keep_unknown
 from penncloud.services.base.concurrency import retry_on_conflict
-from penncloud.services.base.consequences import Preview
+from penncloud.services.base.consequences import OnFound, Preview, ignore_found
 from penncloud.services.base.edits import Base
 from penncloud.services.base.secrets import StoredSecret
 from penncloud.services.common import Common
@@ -105,9 +105,9 @@ class LdapAdministration:
     async def preview(self, setup: Setup, consent: Consent) -> Plan:
         return await make_plan(self._common, setup, consent)
 
-    async def consequences(self, plan: Plan) -> Preview:
+    async def consequences(self, plan: Plan, on_found: OnFound = ignore_found) -> Preview:
         """Describe the large changes of a plan."""
-        return await preview_of(self._common, plan)
+        return await preview_of(self._common, plan, on_found)
 
     async def start(self, actor: str, setup: Setup, consent: Consent) -> None:
         """Activate an LDAP setup, and schedule a sync."""

@@ -6,7 +6,15 @@ from collections.abc import Iterator
 from typing import Final
 
 from penncloud.platform.i18n import Listed, account_name, tr, trn
-from penncloud.services.base.consequences import MAX_OF_A_KIND, Action, Consequence, Preview
+from penncloud.services.base.consequences import (
+    MAX_OF_A_KIND,
+    Action,
+    Consequence,
+    OnFound,
+    Preview,
+    collect,
+    ignore_found,
+)
 from penncloud.services.common import Common
 from penncloud.services.identity.rows import Group
 from penncloud.services.ldap.steps import Plan, Step
@@ -15,15 +23,19 @@ from penncloud.services.ldap.steps import Plan, Step
 _SUMMARIZED_KINDS: Final = ("login", "membership", "group")
 
 
-async def preview_of(common: Common, plan: Plan) -> Preview:
-    """Return the consequences of a plan's large changes. Features add details for the first ones."""
+async def preview_of(common: Common, plan: Plan, on_found: OnFound) -> Preview:
+    """Return the consequences of a plan's large changes. Features add details for the first ones.
+
+    `on_found` gets the consequences without those details.
+    """
     names = [each.name for each in plan.large if each.members]
     groups = {each.name: each for each in await common.groups.find_all(names)} if names else {}
     found = [x for step in plan.large for x in _consequences(step, groups.get(step.name))]
+    for each in found:
+        on_found(each)
     details: list[Consequence] = []
     for action in list(filter(None, map(_action, plan.large)))[:MAX_OF_A_KIND]:
-        for feature in common.features:
-            details += await feature.consequences(action)
+        details += await collect((x.consequences(action) for x in common.features), ignore_found)
     # Features judge each step alone, so they do not know that other steps end an address.
     ended = {f"{x.subject}@{common.cluster.domain}" for x in found if x.kind == "group-mail"}
     ended |= {x.subject for x in found if x.kind == "address"}

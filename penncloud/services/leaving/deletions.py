@@ -236,7 +236,7 @@ class Deletions:
             return True
         action = Action("delete", group.name, is_group=True)
         for feature in self._common.features:
-            if any(each.kind == "received_share" for each in await feature.consequences(action)):
+            if "received_share" in [each.kind async for each in feature.consequences(action)]:
                 return True
         return False
 

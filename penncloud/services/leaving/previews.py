@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping
 
 from msgspec.structs import replace
 
 from penncloud.platform.i18n import Listed, Size, account_name, tr, translate
-from penncloud.services.base.consequences import Action, Consequence, Preview
+from penncloud.services.base.consequences import (
+    Action,
+    Consequence,
+    OnFound,
+    Preview,
+    collect,
+    ignore_found,
+)
 from penncloud.services.common import Common
 from penncloud.services.identity.groups import find_group, find_owner
 from penncloud.services.leaving.deletions import Deletions
@@ -20,10 +27,10 @@ class Previews:
         self._common = common
         self._deletions = deletions
 
-    async def of(self, action: Action, *, actor: str) -> Preview:
+    async def of(self, action: Action, *, actor: str, on_found: OnFound = ignore_found) -> Preview:
         """Return the consequences of an action. Raises Unavailable, and what the action would raise."""
         common = self._common
-        found: list[Consequence] = []
+        sources: list[AsyncIterator[Consequence]] = []
         match action.verb:
             case "delete":
                 await self._deletions.check(action.name, action.new_owner, is_group=action.is_group)
@@ -31,7 +38,7 @@ class Previews:
                 is_kept = deletion is not None and deletion.is_kept
                 if is_kept or await find_owner(common.table, action.name) is None:
                     return Preview()  # Repeating a finished deletion is no error.
-                found += [each async for each in self._of_data(action)]
+                sources.append(self._of_data(action))
             case "disable":
                 await common.user_admin.check_disabling(actor, action.name)
             case "remove":
@@ -43,11 +50,10 @@ class Previews:
                     return Preview()
             case "rename":
                 return await common.renaming.preview(action.name, action.new_name)
-        for feature in common.features:
-            found += await feature.consequences(action)
-        for name, address in (await common.guests.addresses(action.members)).items():
-            found = [_with_address(each, name, address) for each in found]
-        return Preview.of(found)
+        sources += [feature.consequences(action) for feature in common.features]
+        if guests := await common.guests.addresses(action.members):
+            sources = [_with_addresses(each, guests) for each in sources]
+        return Preview.of(await collect(sources, on_found))
 
     async def _of_data(self, action: Action) -> AsyncIterator[Consequence]:
         name, new_owner = action.name, action.new_owner
@@ -119,6 +125,12 @@ class Previews:
             yield Consequence("change", "data", account_name(new_owner), text)
 
 
-def _with_address(consequence: Consequence, guest: str, address: str) -> Consequence:
-    """Show a guest by the address, because the name means nothing to a reader."""
-    return replace(consequence, text=translate(consequence.text).replace(guest, address))
+async def _with_addresses(
+    consequences: AsyncIterator[Consequence], guests: Mapping[str, str]
+) -> AsyncIterator[Consequence]:
+    """Show guests by their addresses, because their names mean nothing to a reader."""
+    async for each in consequences:
+        text = translate(each.text)
+        for guest, address in guests.items():
+            text = text.replace(guest, address)
+        yield replace(each, text=text)

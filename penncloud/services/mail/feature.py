@@ -336,13 +336,13 @@ class MailFeature(Feature):
             names.append(f"mail addresses: {', '.join(sorted(aliases))}")
         return [*names, *await super().not_restored(saved, owner)]
 
-    async def consequences(self, action: Action) -> Sequence[Consequence]:
-        found = address_consequences(self._common, self.aliases, self.addresses, action)
-        return [
-            *[each async for each in found],
-            *await self.scheduling.consequences(action),
-            *await self.dependents.consequences(action),
-        ]
+    async def consequences(self, action: Action) -> AsyncIterator[Consequence]:
+        async for each in address_consequences(self._common, self.aliases, self.addresses, action):
+            yield each
+        for each in await self.scheduling.consequences(action):
+            yield each
+        for each in await self.dependents.consequences(action):
+            yield each
 
     def inheritance(self) -> Inheritance:
         return Inheritance(

@@ -124,9 +124,8 @@ class ListsFeature(Feature):
                 if (post := await found.row.get(POSTS[id_])) and post.stage == "held":
                     yield ExportedFile(f"held/{id_}.eml", self._mail.bodies.read(id_), post.time)
 
-    async def consequences(self, action: Action) -> Sequence[Consequence]:
-        found = list_consequences(self._common, self.subscriptions, action)
-        return [each async for each in found]
+    def consequences(self, action: Action) -> AsyncIterator[Consequence]:
+        return list_consequences(self._common, self.subscriptions, action)
 
     def inheritance(self) -> Inheritance:
         return Inheritance()  # It is shown for users too, who have no list.

@@ -118,9 +118,8 @@ class MovingFeature(Feature):
         ]:
             yield json_file("moves.json", own)
 
-    async def consequences(self, action: Action) -> Sequence[Consequence]:
-        found = migration_consequences(self._table, action)
-        return [each async for each in found]
+    def consequences(self, action: Action) -> AsyncIterator[Consequence]:
+        return migration_consequences(self._table, action)
 
     def inheritance(self) -> Inheritance:
         return Inheritance()

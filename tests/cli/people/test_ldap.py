@@ -14,6 +14,7 @@ class SyncTests(DirectoryCase):
     async def test_a_failing_preview_does_not_stop_the_sync(self):
         async def of_lost_tablet(feature, action):
             raise Unavailable("no primary")
+            yield
 
         crowd = list(map(self.directory.person, "cdefgh"))
         await self.sync()
@@ -24,8 +25,9 @@ class SyncTests(DirectoryCase):
         with contextlib.redirect_stdout(output), contextlib.redirect_stderr(io.StringIO()):
             code = await connector.call("ldap", "sync", "--accept-losses", "--json")
         self.assertEqual((code, await self.enabled()), (0, ["ada", "bob"]))
-        [consequence] = json.loads(output.getvalue())["preview"]["consequences"]
-        self.assertEqual(consequence["effect"], "unknown")
+        consequences = json.loads(output.getvalue())["preview"]["consequences"]
+        self.assertEqual([each["effect"] for each in consequences], [*["loss"] * 6, "unknown"])
+        self.assertIn("no primary", consequences[-1]["text"])
 
     async def test_a_narrower_filter_waits_for_a_confirmation_as_in_the_console(self):
         for number in range(14):

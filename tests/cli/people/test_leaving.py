@@ -18,6 +18,7 @@ from penncloud.services import cloud
 from penncloud.services.base.declarations import convert_old_data
 from penncloud.services.forms.feature import FormsFeature
 from penncloud.services.identity.accounts import find_account
+from penncloud.services.mail.dependents import Dependents
 from tests.harness.memory_connector import MemoryConnector
 from tests.services.leaving_world import LeavingWorld, Notes
 
@@ -107,6 +108,7 @@ class LeavingCommandTests(SynchronousTestCase):
     def test_a_failing_preview_does_not_stop_the_action(self):
         async def of_damaged_cell(feature, action):
             raise ValueError("a damaged cell")
+            yield
 
         self.patch(FormsFeature, "consequences", of_damaged_cell)
         delete = "user delete leavy --yes --erase-now"
@@ -117,7 +119,8 @@ class LeavingCommandTests(SynchronousTestCase):
     def test_only_a_dry_run_waits_for_a_slow_preview(self):
         async def of_slow_tablet(feature, action):
             await deferLater(self.world.clock, 20)
-            return []
+            return
+            yield
 
         self.patch(FormsFeature, "consequences", of_slow_tablet)
         self.assertNotIn(
@@ -127,6 +130,34 @@ class LeavingCommandTests(SynchronousTestCase):
         self.assertIn("no answer within 5 seconds", self.command(0, "user", "disable", "leavy"))
         self.assertLess(self.world.clock.seconds() - began, 20)
         self.assertTrue(self.world.run(find_account(self.world.cloud.table, "leavy")).disabled)
+
+    def test_slow_and_failing_parts_of_a_preview_do_not_hide_the_others(self):
+        async def of_many_accounts(*_):
+            await deferLater(self.world.clock, 20)
+            return []
+
+        async def of_damaged_cell(*_):
+            raise ValueError("a damaged cell")
+
+        for part, line in (
+            (of_damaged_cell, "user disable leavy --mail=refuse"),
+            (of_many_accounts, "user delete leavy --yes"),
+        ):
+            self.world.run(self.world.cloud.user_admin.set_enabled("admin", "leavy", True))
+            preview = self.command(0, *line.split(), "--dry-run").splitlines()[:-1]
+            self.assertIn("- Mail to solo@penncloud is rejected.", map(str.strip, preview))
+            patch = self.patch(Dependents, "consequences", part)
+            output = self.command(0, *line.split())
+            patch.restore()
+            self.assertIn("cannot be listed", output)
+            for each in preview:
+                self.assertIn(each.strip(), output)
+
+    def test_the_last_administrator_is_disabled_with_a_warning(self):
+        advice = "penncloud user admin NAME"
+        self.assertNotIn(advice, self.command(0, "user", "disable", "leavy"))
+        self.assertIn(advice, self.command(0, "user", "disable", "admin"))
+        self.assertTrue(self.world.run(find_account(self.world.cloud.table, "admin")).disabled)
 
     def exists(self, name):
         return self.world.run(self.world.cloud.accounts.exists(name))

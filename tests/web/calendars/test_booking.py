@@ -332,16 +332,17 @@ class OwnerTests(BookingCase):
         link = await self.booked()
         self.assertIn("METHOD:REQUEST", await self.invitation())
         self.assertEqual(await self.news(), ["Kim has booked “Office hours”"])
-        self.assertEqual(await self.feature.consequences(Action.removal("lab", ["grace"])), [])
+        of_other = self.feature.consequences(Action.removal("lab", ["grace"]))
+        self.assertEqual([each async for each in of_other], [])
         for action in (Action.removal("lab", ["ada"]), Action("delete", "ada")):
-            ended = [(x.kind, x.subject) for x in await self.feature.consequences(action)]
+            ended = [(x.kind, x.subject) async for x in self.feature.consequences(action)]
             self.assertEqual(ended, [("link", self.path)])
         await self.cloud.groups.remove("lab", "ada")
         self.assertEqual([await self.status(), await self.status(link)], [404, 200])
 
     async def test_previews_count_the_bookings_that_stay_without_their_links(self):
         async def is_listed(action):
-            return "booking" in [each.kind for each in await self.feature.consequences(action)]
+            return "booking" in [each.kind async for each in self.feature.consequences(action)]
 
         await self.new_page()
         secret = (await self.booked()).rpartition("/")[2]

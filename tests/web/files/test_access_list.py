@@ -100,7 +100,7 @@ class DialogTests(TermsCase):
         found = self.cloud.feature(FilesFeature).consequences(
             Action.removal("lab", ["bob", "rita"])
         )
-        texts = [each.text for each in await found]
+        texts = [each.text async for each in found]
         self.assertEqual(texts, ["rita loses the share of “a.txt” from ann."])
 
     async def test_shared_by_me_says_that_access_is_removed_only_if_it_is(self):

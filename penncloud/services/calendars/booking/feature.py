@@ -90,12 +90,14 @@ class BookingFeature(Feature):
         if pages := await self.pages.owned_by(owner):
             yield json_file("pages.json", [each.settings for each in pages])
 
-    async def consequences(self, action: Action) -> Sequence[Consequence]:
+    async def consequences(self, action: Action) -> AsyncIterator[Consequence]:
         links = link_consequences(self._common, self.links, action, are_transferred=False)
-        found = [each async for each in links]
-        found += [each async for each in self._effects_on_visitors(action)]
+        async for each in links:
+            yield each
+        async for each in self._effects_on_visitors(action):
+            yield each
         if action.verb != "delete":
-            return found
+            return
         for page in await self.pages.owned_by(action.name):
             title = page.settings.title
             if action.new_owner:
@@ -106,12 +108,9 @@ class BookingFeature(Feature):
                 )
             else:
                 text = tr("The booking page “{title}” is deleted.", title=title)
-            found.append(
-                Consequence(
-                    "change" if action.new_owner else "loss", "booking_page", page.key, text
-                )
+            yield Consequence(
+                "change" if action.new_owner else "loss", "booking_page", page.key, text
             )
-        return found
 
     async def _effects_on_visitors(self, action: Action) -> AsyncIterator[Consequence]:
         """Yield the bookings that stay, although their host is disabled or their calendar is transferred."""

@@ -51,10 +51,11 @@ class MailMergeFeature(Feature):
             with suppress(NoSuchMerge):
                 await self.merges.stop(user, each.id, DISABLED)
 
-    async def consequences(self, action: Action) -> Sequence[Consequence]:
+    async def consequences(self, action: Action) -> AsyncIterator[Consequence]:
         running = [] if action.is_group else await self._sending(action.name)
         text = tr("A mail merge stops before it has reached all rows.")
-        return [Consequence("loss", "mail_merge", each.id, text) for each in running]
+        for each in running:
+            yield Consequence("loss", "mail_merge", each.id, text)
 
     def inheritance(self) -> Inheritance:
         return Inheritance()  # What was sent is in the mailbox, and the rest expires anyway.

@@ -102,18 +102,16 @@ class OtherAccountsFeature(Feature):
         if skipped := await SkippedMail(self._common, owner).all():
             yield json_file("skipped-messages.json", skipped)
 
-    async def consequences(self, action: Action) -> Sequence[Consequence]:
+    async def consequences(self, action: Action) -> AsyncIterator[Consequence]:
         if action.is_group:
-            return []
-        found = []
+            return
         for account in await self.store.all(action.name):
             if account.login is not None:
                 text = tr(
                     "Mail for {address} is no longer fetched, and the login of that account is deleted.",
                     address=account.address,
                 )
-                found.append(Consequence("loss", "other_mail_account", account.address, text))
-        return found
+                yield Consequence("loss", "other_mail_account", account.address, text)
 
     def inheritance(self) -> Inheritance:
         return Inheritance()  # Mail names its settings.
