@@ -1,5 +1,7 @@
 """Blobs that are shared, compared, damaged, inline, or held for a joint write."""
 
+from twisted.internet.defer import DeferredSemaphore
+
 from penncloud.services.base.blobs import (
     BLOB_PREVIEWS,
     CHUNK_BYTES,
@@ -168,6 +170,15 @@ class DamageTests(RulesCase):
         self.table.damage(*next(chunk_cells(ref))[:2])
         self.failureResultOf(self.load(ref), BlobDamaged)
         self.assertFalse(self.do(is_readable(self.blobs.read(ref))))
+
+
+class WriterTests(RulesCase):
+    def test_a_failed_upload_returns_its_slots(self):
+        slots = DeferredSemaphore(2)
+        writer = self.do(Blobs(self.table, self.environment, slots=slots).create(self.owner))
+        self.table.refuse(WRITES, lambda each: each.row.startswith(b"blob/"))
+        self.failureResultOf(writer.write(bytes(2 * CHUNK_BYTES)), Unavailable)
+        self.assertEqual(slots.tokens, 2)
 
 
 class InlineTests(RulesCase):

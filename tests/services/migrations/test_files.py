@@ -18,7 +18,13 @@ from penncloud.services.files.writing.editing import Editor
 from penncloud.services.identity.grants import NO_TERMS, Terms
 from penncloud.services.migrations.files_favourites import STARRED
 from penncloud.services.migrations.files_index import build_index
-from penncloud.services.migrations.files_shares import HIDES_DOWNLOAD, OPENED_BY, move_grant_limits
+from penncloud.services.migrations.files_shares import (
+    HIDES_DOWNLOAD,
+    OPENED_BY,
+    move_grant_limits,
+    move_link_limits,
+)
+from penncloud.services.migrations.files_team_folders import take_over_namesake
 from penncloud.store.table import DeleteCell, PutCell
 from tests.services.files.case import INDEX_PREFIXES, ROW, SharingCase
 from tests.services.files.index_case import USERS, IndexCase
@@ -60,6 +66,14 @@ class TreeTests(OldFilesCase):
         root = self.run_now(self.world.files.tree("lab").list(ROOT))
         self.assertEqual([each.id for each in root.entries], [team_folder_id("lab")])
         self.assertEqual(stored_id(self.seen_by_bob("lab", "Plans").id), plans.id)
+
+    def test_a_file_with_the_name_of_a_team_folder_is_moved_into_it(self):
+        self.run_now(self.cloud.groups.create("lab", members=["bob"]))
+        tree = self.world.files.as_owner("lab")
+        file = self.run_now(self.world.files.home("lab").create_file(ROOT, "lab", b"kept"))
+        self.run_now(take_over_namesake(tree))
+        moved = self.run_now(self.world.files.tree("lab").list(team_folder_id("lab")))
+        self.assertEqual([each.id for each in moved.entries], [file.id])
 
     def test_only_the_old_copies_of_names_are_deleted(self):
         row = NAME_ROWS.row("ann")
@@ -197,6 +211,17 @@ class LinkTests(OldFilesCase):
         self.run_now(self.shares.change_link(replace(link, hides_download=False)))
         self.convert()
         self.assertFalse(self.run_now(self.shares.find_link(token)).hides_download)
+
+    def test_a_link_keeps_its_own_limits_and_gets_no_opener_from_before_its_creation(self):
+        link = self.run_now(self.shares.create_link(self.photos))
+        row, pointer = FILE_ROWS.open(self.table, "ann"), POINTER_ROWS.open(self.table, link.token)
+        for own, copied_s in (((("bob", link.created),), link.created), ((), link.created - 1)):
+            limited = replace(link, hides_download=True, opened_by=own)
+            self.run_now(row.put(LINKS[link.token], limited))
+            self.run_now(pointer.put(OPENED_BY, (("carl", copied_s),)))
+            self.run_now(move_link_limits(self.table, "ann"))
+            found = self.run_now(row.get(LINKS[link.token]))
+            self.assertEqual((found.hides_download, found.opened_by), (True, own))
 
     def test_administrators_find_the_links_of_0_3(self):
         token = self.run_now(self.shares.create_link(self.photos)).token
