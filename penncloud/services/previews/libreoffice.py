@@ -14,6 +14,7 @@ import re
 import resource
 import shutil
 import signal
+import sysconfig
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -105,7 +106,11 @@ class LibreOffice:
         signal.signal(signal.SIGXFSZ, signal.SIG_DFL)  # Python ignores it.
         readable = [str(installation), *filter(os.path.exists, _READABLE.split())]
         readable += babel.__path__  # `office_dates` needs the formats of any region.
+        expat = Path("/usr/lib", sysconfig.get_config_var("MULTIARCH"), "libexpat.so.1")
         confine_libreoffice(str(self._scratch), readable)
+        # Conda's Python has loaded a library of the same name, which can be too old for LibreOffice.
+        if expat.exists():
+            ctypes.CDLL(expat, ctypes.RTLD_GLOBAL)
         self._library = ctypes.CDLL(_library_of(installation), ctypes.RTLD_GLOBAL)
 
     def convert(self, content: bytes, extension: str = "pdf") -> bytes:
