@@ -37,9 +37,11 @@ class MachineInvitationTests(ApiCase):
         self.use_coordinators()
         self.assertEqual((await browser.post("/admin/add-machine", {"password": "no"})).status, 409)
         page = (await browser.post("/admin/add-machine", {"password": "right"})).text
-        [command] = re.findall(r'<code class="secret">(penncloud join \w+)<', html.unescape(page))
+        [command] = re.findall(r'<code class="secret">(penncloud join [^<]+)<', html.unescape(page))
         self.assertEqual(messages.parse_token(command).pin, bytes(32))
-        self.assertIn("--data /var/lib/penncloud", page)
+        # Without the option, the machine runs in the terminal, and not after a reboot.
+        self.assertEqual(command.split()[3:], ["--data", "/var/lib/penncloud"])
+        self.assertIn(f'data-copy="{command}"', page)
         self.assertNotIn(command, (await browser.get("/admin/add-machine")).text)
 
     async def test_page_in_a_container(self):
