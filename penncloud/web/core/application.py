@@ -405,7 +405,9 @@ class Application:
         """Respond to a request whose route, or the search for it, failed. Called by Klein."""
         current_username.set(self._context.cloud.renamed.username)
         if request.startedWriting:
-            if not failure.check(ClientGone, AccessEnded):
+            if isinstance(failure.value, PennCloudError) and is_lost(failure.value):
+                self.log.warn("a response was cut off: {error}", error=str(failure.value))
+            elif not failure.check(ClientGone, AccessEnded):
                 self.log.failure("a response failed after its start", failure)
             request.abort()
             return None

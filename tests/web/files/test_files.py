@@ -587,4 +587,4 @@ class Downloads(FilesCase):
         answer = await self.browser.get("/files/f")
         self.assertEqual(answer.status, 500)
         self.assertIn("damaged on the server", answer.text)
-        self.assertEqual(len(self.flushLoggedErrors()), 1)
+        self.assertEqual(self.flushLoggedErrors(), [], "damage is no fault of the program")
