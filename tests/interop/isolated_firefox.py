@@ -38,7 +38,7 @@ const alert = [...Services.wm.getEnumerator("alert:alert")].at(-1);
 alert.document.getElementById("alertBox").click();"""
 _TABS = "return gBrowser.tabs.map((tab) => tab.linkedBrowser.currentURI.spec)"
 _ACTIVE_CELL = """return document.querySelector(
-  '[data-state=saved] [aria-busy=false] ~ * [data-active-cell]')?.textContent.trim()"""
+  '[data-state=saved]:has([data-grid][aria-busy=false]) [data-active-cell]')?.textContent.trim()"""
 _HAS_CELLS = "return Services.clipboard.hasDataMatchingFlavors(['text/html'], 1)"
 _ENTER, _CONTROL, _UP, _DOWN = "\ue006", "\ue009", "\ue013", "\ue015"
 

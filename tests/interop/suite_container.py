@@ -78,9 +78,12 @@ class WithoutComposeTests(DockerTestCase):
         image = json.loads(host.run("docker", "inspect", IMAGE))[0]["Config"]
         service = yaml.safe_load(host.compose("config"))["services"]["cloud"]
         self.assertEqual(image["Healthcheck"]["Test"], service["healthcheck"]["test"])
-        for port in image["ExposedPorts"]:
-            listening = host.run("ss", "-Hltn", f"sport = {port.removesuffix('/tcp')}")
-            self.assertIn("*:", listening.split()[3])
+        # The relay starts with the first health check or call.
+        host.run("docker", "exec", name, "penncloud", "doctor", check=False)
+        for exposed in image["ExposedPorts"]:
+            port, protocol = exposed.split("/")
+            listening = host.run("ss", "-Hln", f"--{protocol}", f"sport = {port}")
+            self.assertIn(f"*:{port}", listening.split())
 
 
 class OfficeTests(DockerTestCase):

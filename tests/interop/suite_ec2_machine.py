@@ -17,6 +17,8 @@ from tests.waiting import PATIENCE_S, wait_until
 
 PRIVATE, PUBLIC = "10.0.0.1", "192.0.2.1"
 LOGIN = "admin:correct horse"
+OUTSIDE_MAIL, OWN_MAIL = "/tmp/outside-mail", "/tmp/own-mail"
+_KNOWS_NO_NAMES = "--no-daemon --conf-file=/dev/null --no-resolv --no-hosts --local=/#/"
 
 
 class MachineTests(SynchronousTestCase):
@@ -28,7 +30,11 @@ class MachineTests(SynchronousTestCase):
         machine.run("ip", "link", "set", "lo", "up")
         for address in (PRIVATE, PUBLIC):
             machine.run("ip", "address", "add", address, "dev", "lo")
-        machine.write("/tmp/mail", "From: admin@penncloud\r\nSubject: hi\r\n\r\nHello\r\n")
+        # Mail from outside is deferred without a name server, and refused with a sender of the cloud.
+        machine.write("/etc/resolv.conf", "nameserver 127.0.0.1\n")
+        machine.run("systemd-run", "dnsmasq", *_KNOWS_NO_NAMES.split())
+        for path, sender in ((OUTSIDE_MAIL, "ann@example.net"), (OWN_MAIL, "admin@penncloud")):
+            machine.write(path, f"From: {sender}\r\nSubject: hi\r\n\r\nHello\r\n")
 
     def deploy(self, **keys):
         group = description.MachineGroup(list(ROLES), 1)
@@ -68,14 +74,14 @@ class MachineTests(SynchronousTestCase):
         trust = "--cacert", f"{machine_files.TLS}/ca.pem"
         return self.machine.run("curl", "-fsS", *retry, *trust, *arguments).stdout
 
-    def send(self, url, *options):
-        self.curl(url, "--mail-rcpt", "admin@penncloud", "-T", "/tmp/mail", "--ssl-reqd", *options)
+    def send(self, url, *options, mail=OUTSIDE_MAIL):
+        self.curl(url, "--mail-rcpt", "admin@penncloud", "-T", mail, "--ssl-reqd", *options)
 
     def check_mail(self, *options):
         for port in (25, 2500):
             self.send(f"smtp://{PUBLIC}:{port}", *options)
         for url in (f"smtp://{PUBLIC}:587", f"smtps://{PUBLIC}"):
-            self.send(url, "-u", LOGIN, "--mail-from", "admin@penncloud", *options)
+            self.send(url, "-u", LOGIN, "--mail-from", "admin@penncloud", *options, mail=OWN_MAIL)
         for scheme in ("imap", "imaps"):
             status = "-X", "STATUS INBOX (MESSAGES)", "--ssl-reqd", "-u", LOGIN
             self.assertIn("MESSAGES 4", self.curl(f"{scheme}://{PUBLIC}", *status, *options))

@@ -23,8 +23,12 @@ from tests.waiting import PATIENCE_S, wait_until
 _FILES = 150
 
 
-def _count_mails(export):
-    mailboxes = (content for path, content in export.items() if path.endswith(".mbox"))
+def _count_mails(export, without=()):
+    mailboxes = (
+        content
+        for path, content in export.items()
+        if path.endswith(".mbox") and Path(path).stem not in without
+    )
     return sum((b"\n" + content).count(b"\nFrom ") for content in mailboxes)
 
 
@@ -93,8 +97,9 @@ class LeavingTests(SynchronousTestCase):
             for path, content in files.items():
                 inherited = path.replace("files/home/", "files/home/alice/", 1)
                 self.assertEqual(after[inherited], content, release)
-            self.assertTrue(_count_mails(alice))
-            self.assertEqual(_count_mails(after), _count_mails(alice) + _count_mails(bob), release)
+            transferred = _count_mails(alice, without=("Trash", "Junk"))
+            self.assertTrue(transferred)
+            self.assertEqual(_count_mails(after), transferred + _count_mails(bob), release)
 
     def export(self, run, name):
         path = Path(self.mktemp()).absolute()

@@ -17,8 +17,8 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.services.calendars.ical.calendar_files import CalendarFile, Unreadable
 from penncloud.services.calendars.ical.objects import KINDS, CalendarObject
 from penncloud.services.calendars.ical.times import instant
-from tests.harness.environment import environment
 from tests.services.calendars.case import listed
+from tests.web.frontend import environment_for
 
 FILES = sorted((Path(recurring_ical_events.__file__).parent / "test" / "calendars").glob("*.ics"))
 FIRST_YEAR, LAST_YEAR = 1970, 2030
@@ -54,7 +54,7 @@ def theirs(data, end_year):
 class RecurrenceTests(SynchronousTestCase):
     def ours(self, data):
         """Return the occurrences, the year before which they begin, and the reasons of refusals."""
-        file = self.successResultOf(CalendarFile.read(environment(Clock()), data))
+        file = self.successResultOf(CalendarFile.read(environment_for(Clock()), data))
         results, found = self.successResultOf(listed(file.objects())), Counter()
         stored = [CalendarObject(x.data) for x in results if not isinstance(x, Unreadable)]
         for year in range(FIRST_YEAR, LAST_YEAR + 1):
