@@ -30,6 +30,7 @@ _ENTRANCES: Final = ("lb", "http")
 _LAG_WARN: Final = 10_000
 _SERVERS_PAGE: Final = "/admin/servers"
 _TABLETS_PAGE: Final = "/admin/tablets"
+_WAIT: Final = tr("wait, and keep all machines running; `penncloud status` shows the progress")
 
 
 def check_cluster(
@@ -56,13 +57,12 @@ def check_survival(view: ClusterView) -> list[Finding]:
     if lost_machines(view.nodes):
         return []  # The finding about the lost machine already reports this.
     if result.level == "copying":
-        advice = tr("wait, and keep all machines running; `penncloud status` shows the progress")
         return [
             Finding(
                 level="warn",
                 subject=MACHINES,
                 text=result.sentence,
-                advice=advice,
+                advice=_WAIT,
                 key=COPYING,
                 url=_TABLETS_PAGE,
             )
@@ -258,8 +258,12 @@ def _check_tablets(view: ClusterView, replication_factor: int) -> Iterable[Findi
         "degraded": tr("start the missing storage servers or add one; replicas are then restored"),
     }
     lacks_room = view.balanced and view.space is not None and bool(view.space.optional)
-    if lacks_room and all(node.state != "dead" for node in view.nodes):
+    all_run = all(node.state != "dead" for node in view.nodes)
+    is_copying = all_run and any(tablet.learners for tablet in view.tablets)
+    if lacks_room and all_run:
         advice["degraded"] = LARGER_DISKS
+    elif is_copying:
+        advice["degraded"] = _WAIT
     for state, text in advice.items():
         if ids := by_state.get(state):
             level: Level = "warn" if state == "degraded" else "bad"
@@ -284,6 +288,7 @@ def _check_tablets(view: ClusterView, replication_factor: int) -> Iterable[Findi
                 tablets=_join(few),
             ),
             (LARGER_DISKS if lacks_room else _growth_advice(view))
+            or (_WAIT if is_copying else "")
             or tr(
                 "run at least {copies} storage servers on separate hosts", copies=replication_factor
             ),

@@ -37,6 +37,7 @@ SECTIONS: Final = {
     "reports:libraries": "reference/security#decoders-and-libraries",
     "reports:metrics": "running/monitor#use-health-checks-and-prometheus-metrics",
     "reports:office files": "running/install#install-libreoffice-to-preview-office-files",
+    "reports:repaired": "running/damaged-files",
     "reports:saturated": "running/install#use-more-cpu-cores",
     "reports:spreadsheets": "running/upgrade#install-the-new-release",
     "reports:unreachable": "running/machines#open-the-firewall-between-machines",

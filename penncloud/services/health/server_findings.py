@@ -75,7 +75,21 @@ def check_servers(reports: Sequence[ServerReport], own_version: str) -> list[Fin
         *_check_libreoffice(complete),
         *_check_open_files(complete),
         *_check_quarantines(complete),
+        *_check_repairs(complete),
     ]
+
+
+def _check_repairs(reports: Sequence[ServerReport]) -> Iterable[Finding]:
+    """Name the servers whose disks damage data. The repairs hide that from everybody else."""
+    for report in reports:
+        if count := int(report.highest("penncloud_lsm_repaired_values_total")):
+            text = trn(
+                "has repaired {count} damaged value from other replicas since its start",
+                "has repaired {count} damaged values from other replicas since its start",
+                count,
+            )
+            advice = tr("check the disk of its machine, and replace it if the number grows")
+            yield Finding("warn", report.id, text, advice, "repaired")
 
 
 def _check_clocks(reports: Sequence[ServerReport]) -> Finding:

@@ -284,6 +284,16 @@ class ClusterTests(SynchronousTestCase):
         tablets = [replace(tablet(1, lag=50_000), learners=["storage-3"])]
         self.assertNotIn("lag", self.found(ClusterView(view.nodes, view.coordinators, tablets)))
 
+    def test_replicas_that_are_being_copied_need_only_patience(self) -> None:
+        view = healthy()
+        copied = replace(tablet(1, "degraded", members=2), learners=["storage-3"])
+        tablets = [copied, tablet(2, "degraded", members=2)]
+        found = self.found(ClusterView(view.nodes, view.coordinators, tablets))
+        self.assertEqual([found[x].advice[:5] for x in ("tablets", "copies")], ["wait,"] * 2)
+        nodes = [*view.nodes, node("storage", 4, "dead")]
+        found = self.found(ClusterView(nodes, view.coordinators, tablets))
+        self.assertIn("start the missing", found["tablets"].advice)
+
     def test_no_tablets(self) -> None:
         view = healthy()
         found = self.found(ClusterView(view.nodes, view.coordinators, []))
@@ -332,6 +342,15 @@ class ServerTests(SynchronousTestCase):
         found = self.found(report("a", penncloud_storage_space_level=1))
         self.assertEqual(found["a"].level, "bad")
         self.assertIn("large writes are refused", found["a"].text)
+
+    def test_a_disk_is_named_although_replicas_have_repaired_its_damage(self) -> None:
+        reports = [
+            report("storage-1", penncloud_lsm_repaired_values_total=0),
+            report("storage-2", penncloud_lsm_repaired_values_total=5),
+        ]
+        [found] = [each for each in check_servers(reports, "1.0") if each.level != "ok"]
+        self.assertEqual((found.level, found.subject), ("warn", "storage-2"))
+        self.assertIn("5 damaged", found.text)
 
     def test_descriptors(self) -> None:
         samples = parse_metrics(
