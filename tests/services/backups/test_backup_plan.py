@@ -327,6 +327,12 @@ class AutomaticBackupTests(BackupTestCase):
         newest = self.after(DAY_S).latest.name
         self.assertEqual(self.names(), [latest, newest])
 
+    def test_adoption_in_a_new_place_is_refused_because_it_would_adopt_nothing(self):
+        self.start()
+        moved = replace(self.plan, target=self.plan.target + "-moved")
+        refusal = self.failureResultOf(self.plans.set("admin", moved, adopts_backups=True), BadPlan)
+        self.assertIn("after its first backup", str(refusal.value))
+
     def test_edit_of_the_plan_keeps_unknown_fields(self):
         self.start()
         self.run_now(add_unknown_fields(self.table))

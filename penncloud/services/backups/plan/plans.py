@@ -201,6 +201,13 @@ class BackupPlans(BackupSetup):
             has_access = is_bucket(edit.plan.target) and access != ("", "")
             secret = (edit.key or old or fresh).secret
             new = keep_unknown(old, StoredPlan(edit.plan, secret, access if has_access else None))
+            if adopts_backups and not (_is_current(new, cells) and cells.state.kept):
+                raise BadPlan(
+                    tr(
+                        "the plan does not know the backups there yet: set it without --adopt, and "
+                        "repeat the command with --adopt after its first backup"
+                    )
+                )
             if old is not None and _is_current(new, cells):
                 state = _adopted(cells.state) if adopts_backups else cells.state
                 deleted = set(names_to_remove(new.plan, state.automatic_names))
