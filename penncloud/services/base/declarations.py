@@ -324,7 +324,7 @@ class Feature:
         called for a rename. Raises a PennCloudError if this feature would refuse the action.
         """
         return
-        yield
+        yield  # type: ignore[unreachable]
 
     async def check_transfer(self, owner: str, new_owner: str) -> int:
         """Return the bytes that `hand_over` would add to the new owner's usage. This changes no data.

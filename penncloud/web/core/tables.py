@@ -79,9 +79,10 @@ class TableUpload:
         link = form.text("link", "").strip() or form.text("responses", "")
         user = request.login.name
         if link and not data:
-            data, codec, _ = await read_linked(context, user, time_zone(request), link, max_bytes)
-            if codec and not codec.startswith("utf-"):
-                fields["encoding"] = [codec]
+            linked = await read_linked(context, user, time_zone(request), link, max_bytes)
+            data = linked.data
+            if linked.codec and not linked.codec.startswith("utf-"):
+                fields["encoding"] = [linked.codec]
         file = await without_workbook(context.environment, context.renderer, user, data)
         return cls(
             await TextUpload.read(context, Form(fields), file.data, find_readings), file.remark

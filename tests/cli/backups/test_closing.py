@@ -6,8 +6,8 @@ from types import SimpleNamespace
 from msgspec.structs import replace
 
 from penncloud.cli._main import parser
+from penncloud.cli._privacy import was_private
 from penncloud.cli.backups import _restore_questions
-from penncloud.cli.backups._privacy import was_private
 from penncloud.deploy.data_directory.cloud_configuration import CloudConfiguration
 from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.data_directory.saved_setup import SavedSetup

@@ -14,7 +14,7 @@ from typing import Final, Literal
 from attrs import frozen
 
 from penncloud.platform.cache import memoized
-from penncloud.platform.i18n import tr
+from penncloud.platform.i18n import Message, tr
 from penncloud.services.formats.csv_tables import Row, read_rows, unguarded
 from penncloud.services.formats.import_notes import ImportNotes
 from penncloud.services.formats.tables.fields import IGNORE, Field
@@ -167,7 +167,7 @@ class Table:
             return
         notes.add(record.line, damage)
 
-    def _joined_rows(self, index: int) -> str:
+    def _joined_rows(self, index: int) -> Message:
         return tr(
             "{column} has several lines; a stray quote may have joined rows",
             column=self.column_name(index),
