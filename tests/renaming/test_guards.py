@@ -43,6 +43,41 @@ class GuardTests(IdentityCase):
         self.refused(TooManyNames, self.rename("bob", "rob"))
         self.refused(TooManyNames, self.renaming.preview("bob", "rob"))
 
+    def test_name_is_not_released_and_taken_back_at_once(self):
+        for name in ("rob", "robert", "bobby"):
+            self.do(self.rename("bob", name))
+        self.before_next_write(self.rename("bob", "rob"))
+        self.refused(NameTaken, self.renaming.release_unused("ann", "rob"))
+        self.before_next_write(self.renaming.release_unused("ann", "robert"))
+        self.refused(NameTaken, self.rename("bob", "robert"))
+        self.assertEqual(self.stored(), {"bob": AccountNames("rob", ("rob", "bobby"))})
+
+    def test_only_an_unused_name_of_a_remaining_account_is_released(self):
+        for name in ("rob", "robert", "bobby"):
+            self.do(self.rename("bob", name))
+        release = self.renaming.release_unused
+        self.assertEqual([self.do(release("ann", x)) for x in ("bobby", "rob")], [False, True])
+        self.do(self.accounts.lock("bob", ""))
+        self.assertFalse(self.do(release("ann", "robert")))
+        self.assertEqual(self.do(self.cloud.audit.page()).entries[0].action, "release name")
+
+    def test_only_a_changed_choice_about_old_names_is_previewed_and_logged(self):
+        def effects(new, **choice):
+            found = self.do(self.renaming.preview("bob", new, **choice)).consequences
+            return [(x.subject, x.effect == "loss") for x in found if x.kind == "login"]
+
+        self.do(self.renaming.rename("ann", "carl", "carl", hides_old=True))
+        self.do(self.renaming.rename("ann", "bob", "rob", hides_old=True))
+        self.assertEqual(effects("rob"), [])
+        self.assertEqual(effects("rob", hides_old=False), [("bob", False)])
+        self.assertEqual(effects("bob"), [("rob", True)])
+        for _ in range(2):
+            self.now += 1
+            self.do(self.renaming.rename("ann", "bob", "rob", hides_old=False))
+        actions = [each.action for each in self.do(self.cloud.audit.page()).entries]
+        self.assertEqual(actions[0], "accept old names")
+        self.assertCountEqual(actions[1:], ["rename user", "refuse old names"])
+
     def test_account_that_is_being_deleted_is_left_alone(self):
         self.do(self.accounts.lock("bob", ""))
         self.refused(AccountLeaving, self.rename("bob", "rob"))

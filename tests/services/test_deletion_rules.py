@@ -77,6 +77,13 @@ class StartTests(RulesCase):
         self.wait(0)
         self.assertEqual(self.status("leavy").stage, "deleted")
 
+    def test_a_retry_replaces_a_lost_job(self):
+        self.do(self.start("leavy", "heir"))
+        self.do(self.cloud.jobs.cancel(DELAYED_DELETION, "leavy"))
+        self.do(self.deletions.retry("leavy"))
+        self.wait(0)
+        self.assertEqual(self.status("leavy").stage, "deleted")
+
     def test_a_group_without_data_keeps_its_name_if_it_has_a_new_owner(self):
         self.do(self.groups.create("team"))
         self.delete("team", "heir", is_group=True)
@@ -161,6 +168,59 @@ class FailureTests(RulesCase):
     def test_an_outage_stops_all_features(self):
         self.add_failing(Unavailable("no answer"))
         self.assertEqual(self.world.rows(b"notes/"), [b"notes/leavy"])
+
+
+class CrashTests(RulesCase):
+    """A request ends right after it has written the deletion, so only its job can continue."""
+
+    def crash(self, request):
+        def lose_answer(sent, _):
+            if sent.row == b"deletions":
+                raise Unavailable("no answer")
+
+        hook = self.world.table.after(WRITES, lose_answer)
+        self.fails(Unavailable, request)
+        hook.stop()
+        self.wait(1)
+
+    def test_the_job_locks_the_account(self):
+        self.crash(self.start("leavy"))
+        self.assertTrue(self.account("leavy").is_leaving)
+
+    def test_the_job_erases_the_data_before_its_time(self):
+        self.delete("leavy")
+        self.wait(1)
+        self.crash(self.deletions.erase("leavy", actor="admin"))
+        self.assertIsNone(self.account("leavy"))
+
+    def test_the_job_releases_the_name_also_after_the_late_round(self):
+        self.do(self.world.delete("leavy"))
+        self.wait(1)
+        self.crash(self.deletions.release("leavy", actor="admin"))
+        self.assertIsNone(self.do(self.deletions.get("leavy")))
+
+    def test_the_job_unlocks_the_account_of_a_canceled_deletion(self):
+        self.delete("leavy")
+        self.crash(self.deletions.cancel("leavy", actor="admin"))
+        self.wait(KEPT_DAYS)
+        self.assertFalse(self.account("leavy").is_leaving)
+
+
+class CancelTests(RulesCase):
+    def test_the_job_undoes_the_lock_of_a_run_that_was_in_progress(self):
+        self.delete("leavy")
+        self.do(self.deletions.cancel("leavy", actor="admin"))
+        self.do(self.cloud.accounts.lock("leavy", ""))
+        self.wait(1)
+        self.assertFalse(self.account("leavy").is_leaving)
+
+    def test_the_next_deletion_does_not_show_the_problem_of_a_canceled_one(self):
+        self.do(self.start("leavy", "heir"))
+        self.do(self.cloud.accounts.set_enabled("heir", False))
+        self.fails(DeletionRefused, self.deletions.complete("leavy"))
+        self.do(self.deletions.cancel("leavy", actor="admin"))
+        self.do(self.start("leavy", "other"))
+        self.assertIsNone(self.status("leavy").problem)
 
 
 class ReleaseTests(RulesCase):

@@ -1,8 +1,11 @@
 """Guests as members of a group. tests/visibility checks what they see after sequences of actions."""
 
 import re
-from datetime import date
+from datetime import UTC, date
 
+from penncloud.services.calendars import notes_guests
+from penncloud.services.calendars.ical.objects import CalendarObject
+from penncloud.services.cooperation import SharedDocuments
 from penncloud.services.formats.addresses import parse_address
 from penncloud.services.identity import groups
 from penncloud.services.joining.feature import JoiningFeature
@@ -19,6 +22,10 @@ CALENDAR = f"{TEAM}~default"
 EVENT = {"title": "Board", "start": "2023-11-21T10:00:00", "end": "2023-11-21T11:00:00"}
 
 
+async def collect(items):
+    return [each async for each in items]
+
+
 class AddingTests(GroupCase):
     def test_new_address_becomes_a_guest_who_gets_one_link(self):
         for _ in range(2):
@@ -29,11 +36,17 @@ class AddingTests(GroupCase):
         self.assertIn(f"/guest/login?guest={guest}", mail.replace("=\r\n", ""))
         self.assertIn("chair@board.test", self.admin.get(f"/admin/groups/{TEAM}"))
         self.assertIn("add chair@board.test to group", self.admin.get("/api/v1/audit"))
+        entries = self.wait(self.cloud.audit.page()).entries
+        added = [each.target for each in entries if each.action == "add guest"]
+        self.assertEqual(added.count("chair@board.test"), 1)
 
     def test_a_mistake_in_the_list_creates_no_guest(self):
         answer = self.admin.ask(f'PUT {MEMBER} {{"members": ["chair@board.test", "nobody"]}}')
         self.assertEqual(answer.status, 404)
         self.assertIsNone(self.wait(self.cloud.guests.find("chair@board.test")))
+        self.admin.do(f"PUT {MEMBER}", {"members": ["chair@board.test", "ken"]})
+        chair = self.wait(self.cloud.guests.find("chair@board.test"))
+        self.assertLessEqual({chair.name, "ken"}, {*self.members()})
 
     def test_refused_while_guests_are_off(self):
         self.admin.do("POST /admin/guests/mode", guests="off")
@@ -58,6 +71,7 @@ class AddingTests(GroupCase):
         self.admin.do(f"PUT {MEMBER}/{GUEST}")
         question = self.ann.get(f"/account/groups/{TEAM}/remove?member={self.name}")
         self.assertIn(f"{GUEST} loses access to #{TEAM}", question)
+        self.assertIn("not an address in", self.ann.ask(f"DELETE {path}/eve@board.test").body)
         self.ann.do(f"DELETE {path}/{GUEST}")
         self.assertEqual(self.members(), ["ann", "bob"])
 
@@ -202,7 +216,9 @@ class LeavingTests(MemberCase):
         self.assertEqual(self.members(), ["ann", "bob"])
         rows = self.world.servers.table.rows().items()
         self.assertEqual([row for row, x in rows if x and self.name.encode() in row], [])
-        self.assertNotIn(self.name, self.ann.get(f"/calendar/{CALENDAR}/export"))
+        exported = self.ann.get(f"/calendar/{CALENDAR}/export")
+        self.assertNotIn(self.name, exported)
+        self.assertNotIn("ATTENDEE", exported)
 
     def test_promoted_guest_keeps_membership_role_and_tasks_but_no_copy_of_a_share(self):
         self.add_task(self.ann, assignee=self.name)
@@ -267,9 +283,67 @@ class NotesTests(GroupCase):
         self.ann.do(self.action, withdraw="yes")
         self.assertNotIn("data-document", gina.get(notes))
 
+    def test_a_promotion_passes_on_only_that_guests_notes_also_in_a_group(self):
+        body = EVENT | {"attendees": [{"address": "chair@board.test"}, {"address": GUEST}]}
+        name = self.ann.do(f"POST /api/v1/calendars/{CALENDAR}/events", body).json["name"]
+        notes = self.ann.do(f"POST /calendar/{CALENDAR}/notes/{name}").find(ADDRESS)
+        self.ann.do(f"POST /calendar/{CALENDAR}/notes-guests/{name}")
+        guests = self.cloud.feature(JoiningFeature).guests
+        self.wait(guests.promote("admin", "chair@board.test", "gina", "http://localhost"))
+        self.admin.do("PUT /api/v1/users/gina/password", {"password": PASSWORD})
+        self.world.log_in("gina", "gina")
+        for client in (self.guest, self.world.clients["gina"]):
+            self.assertIn("data-document", client.get(f"/file/edit?id={notes}"))
+
+    def test_a_removed_guest_is_invited_again(self):
+        self.ann.do(self.action)
+        self.wait(self.cloud.feature(JoiningFeature).guests.remove("admin", "chair@board.test"))
+        self.ann.do(self.action)
+        self.assertIsNotNone(self.wait(self.cloud.guests.find("chair@board.test")))
+
+    def test_open_editors_hear_of_a_withdrawal(self):
+        async def note(_, audience):
+            changed.append(audience)
+
+        self.ann.do(self.action)
+        changed = []
+        self.patch(type(self.cloud.offered(SharedDocuments)), "audience_changed", note)
+        self.ann.do(self.action, withdraw="yes")
+        self.assertEqual(len(changed), 1)
+
+    def test_giving_the_notes_does_not_undo_a_simultaneous_change_of_the_event(self):
+        async def change_event(*arguments):
+            view = await self.cloud.calendars.as_owner("ann")
+            item = await view.get(self.event)
+            changed = CalendarObject(item.content.data.replace(b"Board", b"Bored"))
+            await view.write([view.as_put(item.name, changed, item.notes, b"")])
+            return await invite(*arguments)
+
+        invite = notes_guests.invite_addresses
+        self.patch(notes_guests, "invite_addresses", change_event)
+        self.assertFalse(self.ann.ask(self.action).is_ok)
+        self.assertIn("Bored", self.ann.get(f"/calendar/default/events/{self.event}"))
+
     def test_the_rule_for_adding_guests_applies(self):
         self.admin.do("POST /admin/guests/mode", guests="administrators")
         self.assertIn(
             "Only an administrator can add chair@board.test", self.ann.ask(self.action).body
         )
         self.assertNotIn("data-document", self.guest.get(f"/file/edit?id={self.notes}"))
+
+    def test_the_number_of_outside_attendees_is_limited(self):
+        for limit, is_ok in ((1, False), (2, True)):
+            self.patch(notes_guests, "MAX_NOTES_GUESTS", limit)
+            self.assertEqual(self.ann.ask(self.action).is_ok, is_ok)
+
+    def test_an_attendee_cannot_give_the_notes_and_an_event_needs_some(self):
+        body = EVENT | {"attendees": [{"address": "bob@penncloud"}, {"address": GUEST}]}
+        name = self.ann.do("POST /api/v1/calendars/default/events", body).json["name"]
+        action = f"POST /calendar/default/notes-guests/{name}"
+        self.assertIn("has no notes", self.ann.ask(action).body)
+        self.ann.do(f"POST /calendar/default/notes/{name}")
+        self.world.settle()
+        view = self.wait(self.cloud.calendars.as_owner("bob"))
+        [copy] = self.wait(collect(view.of_kind("VEVENT", UTC)))
+        answer = self.bob.ask(f"POST /calendar/default/notes-guests/{copy.name}")
+        self.assertEqual(answer.status, 403)

@@ -1,6 +1,8 @@
 """A restore without the old cloud erases no account whose deletion may have been canceled."""
 
+from penncloud.services.files.tree.entries import ROOT
 from penncloud.services.identity.accounts import find_account, revocation_id
+from penncloud.services.identity.given_access import RECENT_S
 from penncloud.services.leaving.deletions import KEPT_S
 from tests.harness.jobs import run_due_jobs
 from tests.services.backups.reopening import reopen
@@ -13,6 +15,13 @@ class PausedDeletionTests(RuleCase):
         self.wait(self.cloud.accounts.create("chair", "her own password"))
         for name in ("chair", "ada"):
             self.wait(self.cloud.accounts.set_administrator(name, True))
+        folder = self.wait(self.cloud.files.home("ada").create_folder(ROOT, "Minutes"))
+        self.wait(
+            self.cloud.sharing.create_link(
+                "ada", folder, last_day=None, password="", can_upload=False
+            )
+        )
+        self.servers.clock.advance(RECENT_S)
         self.wait(self.cloud.deletions.start("ada", actor="root"))
         self.run_jobs(60)
         self.back_up()
@@ -53,3 +62,5 @@ class PausedDeletionTests(RuleCase):
         self.assertEqual((ada.disabled, ada.has_password, ada.is_admin), (True, False, False))
         self.assertEqual(ada.mail, "keep")
         self.assertNotEqual(self.wait(revocation_id(self.table, "ada")), before)
+        links = self.wait(self.cloud.given_access.paused("ada"))
+        self.assertEqual(len(links), 1, "a link is paused at any age")

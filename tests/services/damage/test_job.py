@@ -1,11 +1,15 @@
 """The cloud repairs damage from its backups, reports the rest, and lets owners clear it."""
 
+from attrs import evolve
+
+from penncloud.services.base.blobs import chunk_cells
 from penncloud.services.base.text_index.index import INDEX_STATE
 from penncloud.services.chat.indexing import INDEX_ROWS, INDEXING
 from penncloud.services.chat.model import GENERAL_ID
 from penncloud.services.damage.cells import write_back
+from penncloud.services.damage.healing import delete_item, repair
 from penncloud.services.damage.job import MAX_ATTEMPTS
-from penncloud.services.damage.report import CLEARED_KEPT_S
+from penncloud.services.damage.report import CLEARED_KEPT_S, FOLLOW_DAMAGE
 from penncloud.services.files.feature import FilesFeature
 from penncloud.services.files.history.trash import Trash
 from penncloud.services.files.tree.entries import ROOT, Item
@@ -156,6 +160,41 @@ class HealingTests(JobCase):
         self.assertAlmostEqual(self.again - self.world.environment.now(), CLEARED_KEPT_S, delta=60)
         self.wait_for_next_run()
         self.assertEqual(self.world.rows(b"damage"), [])
+
+    def repair(self, advance=lambda: None):
+        return self.do(repair(self.cloud, self.repository, "admin", advance))
+
+    def actions(self):
+        return [each.action for each in self.do(self.cloud.audit.page()).entries]
+
+    def test_a_repair_is_logged_and_followed_only_if_it_has_written(self):
+        self.assertEqual((self.repair(), self.actions()), ([], []))
+        self.damage_blob(self.photo.blob)
+        self.do(self.cloud.jobs.cancel(FOLLOW_DAMAGE))
+        steps = []
+        self.assertEqual(len(self.repair(lambda: steps.append(1))), 1)
+        self.assertEqual((steps, self.actions()), ([1], ["repair damaged data"]))
+        self.assertIsNotNone(self.do(self.cloud.jobs.find(FOLLOW_DAMAGE)))
+
+    def test_a_file_with_another_damaged_cell_is_not_reported_as_repaired(self):
+        (*first, _), _ = chunk_cells(self.photo.blob)
+        self.do(self.table.put(*first, b"not in the backup"))
+        self.table.damage(*first)
+        self.damage_blob(self.photo.blob)
+        self.assertEqual((self.repair(), self.told("admin")), ([], []))
+        self.assertEqual(len(self.damaged_cells()), 1)
+
+    def test_an_item_is_deleted_only_while_it_is_unreadable(self):
+        cell = self.add_contact("Eve")
+        self.table.damage(*cell)
+        [item] = self.items()
+        self.assertFalse(self.do(delete_item(self.cloud, evolve(item, remove=None), "admin")))
+        self.table.repair(*cell)
+        self.assertFalse(self.do(delete_item(self.cloud, item, "admin")))
+        self.assertIsNotNone(self.do(self.table.get(*cell)))
+        self.table.damage(*cell)
+        self.assertTrue(self.do(delete_item(self.cloud, item, "admin")))
+        self.assertEqual((self.labels(), self.actions()), ([], ["delete damaged item"]))
 
     def test_an_older_value_is_never_written(self):
         self.do(self.table.put(b"own", b"cell", b"old"))

@@ -4,12 +4,16 @@ from contextlib import closing
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.platform.errors import ConfigurationError, DiskFull
+from penncloud.platform.errors import ConfigurationError, DiskFull, PennCloudError
 from penncloud.rpc.registration import Assign, TabletAssignment
+from penncloud.services.base.access_rules import Choices
+from penncloud.services.base.declarations import Feature
+from penncloud.services.base.records import RowKind
+from penncloud.services.base.restoration import BACKUPS_ROW, RESTORED
 from penncloud.services.damage.recovery import Recovery
-from penncloud.store.lsm.keys import HASH_SPACE
+from penncloud.store.lsm.keys import HASH_SPACE, pack, unpack
 from penncloud.store.lsm.salvage import Salvage
-from penncloud.store.lsm.store import TABLES
+from penncloud.store.lsm.store import MANIFEST, TABLES
 from penncloud.store.server.assignment import AssignmentFile
 from penncloud.store.server.replica_metadata import ReplicaMetadata, ReplicaMetadataFile
 from tests.harness.memory_disk import Decay, Fault, MemoryDisk
@@ -80,3 +84,84 @@ class RecoveryTests(SynchronousTestCase):
     def test_tablets_with_other_replicas_are_refused(self):
         self.assign("storage-1", "storage-2")
         self.assertRaises(ConfigurationError, self.recover, self.disk)
+
+    def test_lost_manifest_is_written_again_from_the_list_of_tablets(self):
+        cells, _ = self.state_of(self.disk)
+        for path in (MANIFEST, f"{MANIFEST}.copy"):
+            self.machine.run(self.disk.replace(path, b"damaged"))
+        self.assertRaises(ConfigurationError, self.recover, self.disk)
+        self.assign("storage-1")
+        self.recover(self.disk)
+        self.assertEqual(self.state_of(self.disk), (cells, False))
+
+    def test_missing_file_of_replicas_is_written_again_once(self):
+        self.assign("storage-1")
+        problems = [self.recover(self.disk) for _ in range(2)]
+        self.assertEqual(problems, [["replicas: missing or incomplete"], []])
+
+
+class Notes(Feature):
+    """Records its repairs. That of the owner "0" fails."""
+
+    name = "notes"
+    rows = (RowKind("notes/{owner}", "Notes."), RowKind("notes-index/{owner}", "Their index."))
+
+    def __init__(self, table):
+        super().__init__(table)
+        self.repaired_rows, self.repaired_owners = [], []
+
+    async def repair_restored(self, row):
+        self.repaired_rows.append(row)
+
+    async def repair_after_loss(self, owner):
+        self.repaired_owners.append(owner)
+        if owner == "0":
+            raise PennCloudError("stuck")
+
+
+class DraftTests(SynchronousTestCase):
+    def setUp(self):
+        self.machine = machine = Machine()
+        stopped, self.cells = stopped_server(0, prefix="notes/")
+        self.disk = stopped._crash_into(MemoryDisk(machine.clock, machine.random))
+
+    def recover(self, change):
+        """Write a draft after `change`, and return the cells of the disk by their keys."""
+        with closing(Salvage(self.disk)) as salvage:
+            recovery = Recovery(self.disk, salvage, None, (Notes,))
+            with closing(recovery.new_draft()) as draft:
+                self.machine.run(change(recovery, draft))
+                self.machine.run(recovery.write(draft, SMALL, self.machine.random.randbytes))
+        with closing(Salvage(self.disk)) as salvage:
+            return {pack(each.row, each.col): each for each in salvage.cells()}
+
+    async def adapt(self, recovery, draft):
+        self.notes = Notes(draft)
+        self.consequences = await recovery.adapt(draft, [self.notes], Choices(), 5.0)
+
+    def test_changes_reach_an_intact_tablet_with_versions_that_were_never_used(self):
+        deleted, replaced, *_ = sorted(self.cells)
+
+        async def change(_, draft):
+            await draft.delete(*unpack(deleted))
+            await draft.put(*unpack(replaced), b"new")
+
+        found = self.recover(change)
+        del self.cells[deleted]
+        self.assertEqual({k: x.value for k, x in found.items()}, self.cells | {replaced: b"new"})
+        self.assertEqual([k for k, x in found.items() if x.version > 1_000_000], [replaced])
+
+    def test_nothing_is_adapted_without_a_loss(self):
+        self.assertEqual(self.recover(self.adapt).keys(), self.cells.keys())
+        self.assertEqual(self.notes.repaired_owners, [])
+
+    def test_features_repair_all_rows_of_their_owners_after_a_loss(self):
+        self.disk.damage(paths_in(self.disk, TABLES, ".table")[-1], Decay.FLIP, 100)
+        found = self.recover(self.adapt)
+        self.assertIn(pack(BACKUPS_ROW.row(), RESTORED.name), found)
+        self.assertEqual(self.notes.repaired_owners, sorted(map(str, range(12))))
+        self.assertEqual([each.subject for each in self.consequences], ["0"])
+        owners = {row.partition(b"/")[2].decode() for row in self.notes.repaired_rows}
+        self.assertTrue(owners)
+        expected = [kind.row(owner) for owner in sorted(owners) for kind in Notes.rows]
+        self.assertEqual(self.notes.repaired_rows, expected)

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.records import CachedReads, RowKind
 from penncloud.services.base.rights import Edit, Manage, NotAllowed, Read, Right, check_right
+from penncloud.services.identity import grants
 from penncloud.services.identity.accounts import ACCOUNT
 from penncloud.services.identity.audiences import AUDIENCE, AudienceSource
 from penncloud.services.identity.grants import (
@@ -24,6 +25,7 @@ from penncloud.services.identity.grants import (
     has_lost_right,
     link_maker,
     may_purge,
+    member_right,
 )
 from penncloud.services.identity.group_changes import AccessStamp
 from penncloud.services.identity.rows import USER_ROWS, Group
@@ -154,9 +156,9 @@ class RightTests(GrantsCase):
             self.assertEqual(access.allows(action, needed), expected, (access, action, needed))
 
     def test_next_expiry(self):
-        grants = tuple(Grant(0, terms=Terms(expires=each)) for each in (None, 7, 5))
-        self.assertEqual(Access(NONE, grants).next_expiry, 5)
-        self.assertEqual(Access(NONE, grants[:1]).next_expiry, math.inf)
+        given = tuple(Grant(0, terms=Terms(expires=each)) for each in (None, 7, 5))
+        self.assertEqual(Access(NONE, given).next_expiry, 5)
+        self.assertEqual(Access(NONE, given[:1]).next_expiry, math.inf)
 
     def test_owners_manage_and_strangers_have_nothing(self):
         self.give("lab")
@@ -213,6 +215,30 @@ class RightTests(GrantsCase):
         self.give("bob", "a/b")
         self.assertEqual(self.call("given", "ann", "a"), [])
         self.assertEqual([self.call("has_grants", "ann", x) for x in ("a/b", "b")], [True, False])
+
+    def test_lists_of_any_length_and_full_pages_give_the_same_grants(self):
+        self.do(self.groups.create("club", members=["dora"]))
+        self.give("club")
+        self.give("lab", can_edit=True)
+        self.give("dora", "b", can_edit=True)
+        self.give("bob", "c")
+        # Their cells are among those of "a" to groups, and those of "b".
+        self.give("lab", "a/@")
+        self.give("bob", "b/below", can_edit=True)
+        given = [each for item in "ab" for each in self.call("given", "ann", item)]
+        self.assertEqual([each.grantee for each in given], ["club", "lab", "dora"])
+        for page_cells, length in ((1000, 0), (1000, 40), (2, 0)):
+            self.patch(grants, "MAX_SCAN_CELLS", page_cells)
+            items = ["a", "b", *map(str, range(length))]
+            found = self.call("accesses", {"ann": items}, "bob")
+            rights = {item: each.right for (_, item), each in found.items() if each.right}
+            self.assertEqual(rights, {"a": EDIT})
+            self.assertEqual(self.call("given_for", "ann", items), given)
+
+    def test_membership_alone_gives_a_guest_nothing(self):
+        guest = self.do(add_guest(self.cloud))
+        group = Group(name="lab", members=("bob", guest))
+        self.assertEqual([member_right(group, each) for each in group.members], [EDIT, NONE])
 
     def test_checks_of_one_item_read_no_grants_of_others(self):
         self.do(self.table.put(b"grants/ann", b"to/memos/b/bob", b"fails if it is read"))
@@ -437,6 +463,8 @@ class ChangeTests(GrantsCase):
         for item, owner in ("a", "ann"), ("b", "ann"), ("c", "dora"):
             self.give(guest, item, owner)
         self.give("dora", "b", can_edit=True)
+        self.do(self.groups.add("lab", guest))
+        self.give("lab", "d")
         copied = self.call("copy_received", guest, "dora")
         self.assertEqual([each.item for each in copied], ["a", "b"])
         self.assertEqual([self.right("dora", each) for each in "ab"], [READ, EDIT])

@@ -7,11 +7,13 @@ from twisted.internet.defer import Deferred
 
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.edits import Base, members_of
+from penncloud.services.identity import groups as groups_module
 from penncloud.services.identity.accounts import ACCOUNT, BadName, NameTaken, NoSuchAccount
 from penncloud.services.identity.groups import (
     MAX_DESCRIPTION,
     MAX_OUTSIDE_MEMBERS,
     BadGroup,
+    GroupFull,
     Groups,
     NoSuchGroup,
     find_group,
@@ -19,10 +21,12 @@ from penncloud.services.identity.groups import (
     group_members,
     is_same_owner,
 )
-from penncloud.services.identity.rows import DELETION_ROW, TAGS, USER_ROWS
+from penncloud.services.identity.guests.members import with_guest_addresses
+from penncloud.services.identity.rows import DELETION_ROW, GUEST, TAGS, USER_ROWS
 from penncloud.store.table import Unavailable
 from penncloud.store.wire.limits import MAX_GET_RANGES, MAX_SCAN_CELLS
 from tests.harness.costs import count_reads
+from tests.harness.guests import ADDRESS, add_guest
 from tests.harness.memory_table import READS, WRITES, MemoryTable
 from tests.services.identity.identity_case import IdentityCase
 
@@ -329,3 +333,75 @@ class FollowTests(GroupCase):
         self.assertNoResult(change)
         answer.callback(None)
         self.assertIn("dora", self.successResultOf(change).members)
+
+
+class NewGroupTests(IdentityCase):
+    def test_a_rename_during_the_creation_keeps_its_name(self):
+        self.before_next_write(self.cloud.renaming.rename("ann", "bob", "lab"), b"groups")
+        self.refused(NameTaken, self.cloud.groups.create("lab"))
+        self.assertIsNone(self.do(find_group(self.table, "lab")))
+
+    def test_only_a_later_owner_of_a_name_is_dated(self):
+        self.do(DELETION_ROW.open(self.table).put(TAGS["lab"], "2"))
+        created = [self.do(self.cloud.groups.create(each)).created for each in ("lab", "club")]
+        self.assertEqual(created, [self.now, 0])
+
+    def test_many_names_find_only_existing_groups(self):
+        lab = self.do(self.cloud.groups.create("lab"))
+        found = self.do(self.cloud.groups.find_all(["lab", *(f"gone{x}" for x in range(100))]))
+        self.assertEqual([each.name for each in found], [lab.name])
+
+
+class GuestTests(IdentityCase):
+    def setUp(self):
+        super().setUp()
+        self.groups, self.guest = self.cloud.groups, self.do(add_guest(self.cloud))
+        self.do(self.groups.create("lab", members=["bob"]))
+
+    def roles(self, name):
+        group = self.do(self.groups.get(name))
+        return group.members, group.readers
+
+    def test_only_an_administrator_adds_a_guest_and_never_as_a_manager(self):
+        self.refused(NoSuchAccount, self.groups.add("lab", self.guest, is_delegated=True))
+        self.do(self.groups.add("lab", self.guest))
+        self.refused(BadGroup, self.groups.update("lab", managers=[self.guest]))
+
+    def test_a_guest_who_is_being_removed_stays_but_joins_no_group(self):
+        self.do(self.groups.add("lab", self.guest))
+        row = USER_ROWS.open(self.table, self.guest)
+        self.do(row.update(GUEST, lambda old: replace(old, is_leaving=True)))
+        self.refused(NoSuchAccount, self.groups.create("club", members=[self.guest]))
+        self.do(self.groups.set_members("lab", [self.guest, "carl"]))
+
+    def test_mail_skips_only_the_guests_whose_access_has_ended(self):
+        other = self.do(add_guest(self.cloud, "other@outside.example"))
+        group = self.do(self.groups.add("lab", self.guest, other))
+        for ended, address in ((other, ADDRESS), (self.guest, "other@outside.example")):
+            row = USER_ROWS.open(self.table, ended)
+            guest = self.do(row.get(GUEST))
+            self.do(row.put(GUEST, replace(guest, is_leaving=True)))
+            found = self.do(with_guest_addresses(self.table, group, self.now))
+            self.assertEqual(found.outside, (address,))
+            self.do(row.put(GUEST, guest))
+
+    def test_the_limit_of_guests_can_be_reached(self):
+        self.patch(groups_module, "MAX_GUESTS", 1)
+        self.do(self.groups.add("lab", self.guest))
+        other = self.do(add_guest(self.cloud, "other@outside.example"))
+        self.refused(GroupFull, self.groups.add("lab", other))
+
+    def test_a_successor_gets_the_present_memberships_and_keeps_the_own_roles(self):
+        for name in ("edits", "reads", "both", "left", "locked"):
+            self.do(self.groups.create(name, members=[self.guest]))
+            self.do(self.groups.update(name, readers=[] if name == "edits" else [self.guest]))
+        self.do(self.groups.add("both", "dora"))
+        self.do(self.groups.remove("left", self.guest, is_delegated=True))
+        self.do(self.groups.lock("locked"))
+        self.do(self.groups.forget(self.guest, "dora"))
+        self.assertEqual(self.do(self.groups.of("dora")), ["both", "edits", "reads"])
+        self.refused(NoSuchGroup, self.groups.get("locked"))
+        self.do(self.groups.unlock("locked"))
+        editor, reader = (("dora",), ()), (("dora",), ("dora",))
+        found = [self.roles(each) for each in ("edits", "reads", "both", "left", "locked")]
+        self.assertEqual(found, [editor, reader, editor, ((), ()), reader])

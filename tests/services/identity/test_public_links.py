@@ -2,19 +2,31 @@
 
 from datetime import UTC, datetime, timedelta
 
+from msgspec.structs import replace
+
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.i18n import translate
 from penncloud.rpc.registration import COMPATIBILITY_FLOOR
 from penncloud.services.base.migrations import DataVersion, UpgradePending
+from penncloud.services.base.records import UNKNOWN
 from penncloud.services.base.rights import Edit
 from penncloud.services.calendars.booking.feature import BookingFeature
 from penncloud.services.calendars.booking.pages import NoSuchBookingPage
 from penncloud.services.calendars.feature import CalendarsFeature
+from penncloud.services.calendars.links import CalendarLink, link_of, with_link
+from penncloud.services.calendars.view import LINK
 from penncloud.services.collections.collections import NoSuchCollection
 from penncloud.services.files.shares.links import NoSuchLink
+from penncloud.services.files.shares.shares import CannotShare
+from penncloud.services.files.tree.entries import ROOT
+from penncloud.services.files.waiting_edits import EditorLogs
 from penncloud.services.forms.feature import FormsFeature
 from penncloud.services.forms.forms import NoSuchForm
 from penncloud.services.forms.questions import Design
+from penncloud.services.identity.links.administration import UnknownLink
 from penncloud.services.identity.links.limits import Limits
+from penncloud.services.identity.links.sources import PublicLinks
+from penncloud.store.table import Conflict
 from tests.rights.world import PASSWORD
 from tests.services.backups.rule_case import RuleCase
 
@@ -50,6 +62,10 @@ class Scenarios:
         (link,) = self.links()
         return link
 
+    def source(self):
+        offered = (x for feature in self.cloud.features for x in feature.offers())
+        return next(x for x in offered if isinstance(x, PublicLinks) and x.kind.name == self.kind)
+
     def works(self):
         try:
             return bool(self.wait(self.open()))
@@ -79,6 +95,21 @@ class Scenarios:
     def test_a_wrong_token_opens_nothing(self):
         self.token = self.token[:-1] + ("1" if self.token.endswith("0") else "0")
         self.assertFalse(self.works())
+
+    def test_an_administrator_finds_nothing_with_a_wrong_token(self):
+        wrong = self.url[:-1] + ("1" if self.url.endswith("0") else "0")
+        for text in (wrong, "nonsense"):
+            self.assertRaises(UnknownLink, self.wait, self.cloud.link_admin.find(text))
+
+    def test_a_pause_does_not_overwrite_a_change_since_the_link_was_read(self):
+        (old,) = self.wait(self.source().owned_by("lab"))
+        self.wait(self.save("ada", last_day=self.day(1)))
+        paused = replace(old.link, is_paused=True)
+        self.assertRaises(Conflict, self.wait, self.source().store(old, paused))
+        self.assert_state("active")
+        (new,) = self.wait(self.source().owned_by("lab"))
+        self.wait(self.source().store(new, replace(new.link, is_paused=True)))
+        self.assert_state("paused")
 
     def test_a_manager_revokes_it(self):
         self.wait(self.revoke("bob"))
@@ -257,6 +288,30 @@ class FileTests(Scenarios, PasswordScenarios, RuleCase):
     def revoke(self, user):
         return self.cloud.sharing.delete_link(user, self.token)
 
+    def test_it_is_not_resumed_while_edits_wait_but_can_be_paused(self):
+        async def refuse(*_):
+            raise CannotShare("edits wait")
+
+        def store(**changes):
+            (item,) = self.wait(self.source().owned_by("lab"))
+            self.wait(self.source().store(item, replace(item.link, **changes)))
+
+        self.patch(EditorLogs, "save", refuse)
+        store(label="Open")
+        store(is_paused=True)
+        store(label="Paused")
+        self.assertRaises(CannotShare, store, is_paused=False)
+        self.assert_state("paused")
+
+    def test_it_is_named_by_its_path(self):
+        folder = self.wait(self.cloud.files.home("bob").create_folder(ROOT, "Plans"))
+        options = {"last_day": None, "password": "", "can_upload": False}
+        self.wait(self.cloud.sharing.create_link("bob", folder, **options))
+        (item,) = self.wait(self.source().owned_by("bob"))
+        self.assertEqual(item.title, "/Plans")
+        expected = f"Public link to “Plans” (/s/{item.link.token[:6]}…)"
+        self.assertEqual(translate(self.source().label(item)), expected)
+
 
 class CalendarTests(Scenarios, UpgradeScenarios, RuleCase):
     kind, missing = "calendar", NoSuchCollection
@@ -274,6 +329,36 @@ class CalendarTests(Scenarios, UpgradeScenarios, RuleCase):
 
     def revoke(self, user):
         return self.save(user, None)
+
+    def test_a_link_of_an_earlier_release_depends_on_all_managers(self):
+        (item,) = self.wait(self.source().owned_by("lab"))
+        self.wait(self.source().store(item, replace(item.link, creator=UNKNOWN)))
+        for is_enabled, state in ((False, "suspended"), (True, "active")):
+            self.wait(self.cloud.accounts.set_enabled("cy", is_enabled))
+            self.assert_state(state)
+        (given,) = self.wait(self.source().given("lab"))
+        self.assertCountEqual(given.makers, ["ada", "bob", "cy"])
+        self.leave("cy")
+        self.assert_state("suspended")
+
+    def test_it_depends_on_each_of_several_who_have_widened_it(self):
+        for days, user in enumerate(("ada", "bob", "cy"), 1):
+            self.wait(self.save(user, last_day=self.day(days)))
+        (given,) = self.wait(self.source().given("lab"))
+        self.assertCountEqual(given.makers, ["ada", "bob", "cy"])
+
+    def test_the_properties_keep_all_of_a_link_and_nothing_of_an_earlier_one(self):
+        calendar = self.wait(self.cloud.calendars.open("ada", "lab~default")).collection
+
+        def read(properties):
+            return link_of(replace(calendar, properties=properties)).link
+
+        openers = (("bob", 6.0), ("cy", 7.0), ("dee", 8.0))
+        link = CalendarLink(token="a", right="busy", creator="ada", created=5.0, opened_by=openers)
+        properties = with_link({"color": "red"}, link)
+        self.assertEqual((read(properties), properties["color"]), (link, "red"))
+        # An earlier release replaces only the token.
+        self.assertEqual(read(properties | {LINK: "b"}), CalendarLink(token="b", created=0.0))
 
 
 class BookingTests(Scenarios, PasswordScenarios, UpgradeScenarios, RuleCase):
@@ -320,3 +405,31 @@ class FormTests(Scenarios, PasswordScenarios, UpgradeScenarios, RuleCase):
             self.wait(self.forms.revise(self.wait(self.editing(user)), design))
         paused = [self.wait(self.cloud.given_access.pause(x, ())) for x in ("bob", "cy")]
         self.assertEqual(paused, [0, 1])
+
+    def test_it_is_listed_as_deleted_while_the_form_is_in_the_trash(self):
+        trash = self.cloud.feature(FormsFeature).trash()
+        self.wait(trash.add(self.wait(self.editing("ada"))))
+        self.assert_state("deleted")
+
+    def test_a_revocation_pauses_shown_results_but_no_private_form(self):
+        for design in (Design("Private"), Design("Poll", shows_results=True)):
+            self.wait(self.forms.create("bob", design))
+        self.assertEqual(self.wait(self.source().owned_by("bob")), [])
+        self.assertEqual(self.wait(self.cloud.given_access.pause("bob", ())), 1)
+        (paused,) = self.wait(self.cloud.given_access.paused("bob"))
+        self.assertEqual(translate(paused.label), "Results of the form “Poll”")
+        self.wait(self.cloud.given_access.resume("bob", [paused.id]))
+        self.assertEqual(self.wait(self.cloud.given_access.paused("bob")), [])
+
+    def test_results_that_were_resumed_are_recent_again(self):
+        self.wait(self.forms.create("bob", Design("Poll", shows_results=True)))
+        given = self.cloud.given_access
+        self.wait(given.pause("bob", ()))
+        self.servers.clock.advance(40 * _DAY_S)
+        self.wait(given.resume("bob", [each.id for each in self.wait(given.paused("bob"))]))
+        self.assertEqual(self.wait(given.pause("bob", ())), 1)
+
+    def test_revoking_it_counts_as_a_change_of_the_design(self):
+        before = self.wait(self.editing("ada")).form.revision
+        self.wait(self.cloud.link_admin.revoke("root", self.url))
+        self.assertEqual(self.wait(self.editing("ada")).form.revision, before + 1)

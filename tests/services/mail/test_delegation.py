@@ -7,6 +7,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.services.base.records import RowCache
 from penncloud.services.base.revocable import revocable_key
 from penncloud.services.base.rights import SYSTEM
+from penncloud.services.formats.addresses import NamedAddress, parse_address
 from penncloud.services.identity.accounts import ACCOUNT
 from penncloud.services.identity.credentials import REVOKING
 from penncloud.services.identity.logins.requesters import AccessChanged
@@ -27,6 +28,7 @@ from penncloud.services.mail.mailbox.delegates import (
 )
 from penncloud.services.mail.mailbox.mailbox import NoSuchEntry
 from penncloud.services.mail.mailbox.withheld import may_be_private
+from penncloud.services.mail.sending.sending import Recipients
 from penncloud.store.table import Unavailable
 from tests.harness.memory_table import READS
 from tests.services.mail.world import START_S, MailWorld
@@ -124,6 +126,16 @@ class EndTests(DelegationCase):
         self.assert_admitted("carol")
         listed = [self.do(self.world.mail.mailbox(x).row.keys(SHARED)) for x in ("bob", "carol")]
         self.assertEqual(listed, [[], ["alice"]])
+
+    def test_it_stops_what_the_delegate_has_scheduled_in_the_name_of_the_owner(self):
+        scheduling, to = self.world.mail.scheduling, "carol@penncloud"
+        recipients = Recipients((NamedAddress("", to),), (), (), (parse_address(to),))
+        options = {"send_at": START_S + 50, "requester": SYSTEM}
+        for sender in ("alice@penncloud", "bob@penncloud"):
+            message = self.world.message()
+            self.do(scheduling.schedule("bob", sender[0], sender, recipients, message, **options))
+        self.do(self.delegation.remove("alice", "bob"))
+        self.assertEqual(self.do(scheduling.count("bob")), 1)
 
     def test_the_job_runs_at_the_first_end_also_without_a_log(self):
         self.assertEqual(self.do(self.delegation.run_job("alice")), START_S + 100)

@@ -11,7 +11,9 @@ from tests.harness.memory_disk import MemoryDisk
 from tests.store.lsm.machine import SMALL, Machine, delete, put
 
 
-def stopped_server(seed: int, rows: int = 12) -> tuple[MemoryDisk, dict[bytes, bytes]]:
+def stopped_server(
+    seed: int, rows: int = 12, prefix: str = "row"
+) -> tuple[MemoryDisk, dict[bytes, bytes]]:
     """Return a disk with several tables, large values and log segments, and its cells by key."""
     machine = Machine(seed, evolve(SMALL, compression="zstd" if seed % 2 else "none"))
     rng = random.Random(seed)
@@ -20,7 +22,7 @@ def stopped_server(seed: int, rows: int = 12) -> tuple[MemoryDisk, dict[bytes, b
     machine.engine.set_meta(1, lambda: b"meta")
     cells = {}
     for version in range(1, 25 * rows):
-        row, col = f"row{rng.randrange(rows)}", f"col{rng.randrange(20)}"
+        row, col = f"{prefix}{rng.randrange(rows)}", f"col{rng.randrange(20)}"
         key = pack(row.encode(), col.encode())
         if rng.random() < 0.2:
             cells.pop(key, None)
