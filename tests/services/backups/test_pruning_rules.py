@@ -5,7 +5,9 @@ from types import SimpleNamespace
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.services.backups.storage import pruning
 from penncloud.services.backups.storage.create import create_backup
+from penncloud.services.backups.storage.files import BackupDamaged
 from penncloud.services.backups.storage.pruning import last_copies, prune
 from penncloud.services.cloud import DECLARATIONS
 from tests.services.backups.case import Killed, MemorySnapshot, TargetTestCase
@@ -33,6 +35,50 @@ class UnfinishedBackupTests(TargetTestCase):
         self.assertIsNotNone(self.repository.checkpoint())
         prune(self.repository, lambda: self.now, is_thorough=True)
         self.assertIsNone(self.repository.checkpoint())
+
+
+class RoundTests(TargetTestCase):
+    def setUp(self):
+        super().setUp()
+        for numbers in (range(40), range(0, 40, 2)):
+            for number in numbers:
+                self.put(b"row%d" % number, b"col", self.environment.entropy(10_000))
+            self.latest = self.save()
+        self.repository.remove(min(self.repository.names()))
+        self.restart()
+
+    def prune(self, **options):
+        return prune(self.repository, lambda: self.now, is_thorough=True, **options)
+
+    def test_it_can_stop_after_a_round_and_tells_what_it_has_freed(self):
+        self.patch(pruning, "ROUND_BYTES", 1)
+        self.patch(pruning, "_ROUND_PER_LAYER_BYTE", 0)
+        before, parts = self.target_bytes(), []
+        first = self.prune(should_stop=lambda: True)
+        rest = self.prune(progress=lambda _, part: parts.append(part))
+        self.assertLess(0, first)
+        self.assertLess(first, rest)
+        self.assertApproximates(first + rest, before - self.target_bytes(), 1000)
+        self.assertEqual((parts, parts[0], parts[-1]), (sorted(parts), 0, 1))
+        self.assertEqual(self.saved(self.latest.name), self.contents(self.table))
+
+    def test_backups_keep_sharing_their_small_values_and_differ_in_the_rest(self):
+        for number in range(100):
+            self.put(b"small%d" % number, b"col", self.environment.entropy(2000))
+        expected = {}
+        for number in range(3):
+            self.run_now(self.table.delete(b"small%d" % number, b"col"))
+            self.put(b"busy", b"col", b"%d" % number)
+            expected[self.save().name] = self.contents(self.table)
+        before = self.target_bytes()
+        self.prune()
+        self.assertLess(self.target_bytes(), before - 150_000)
+        self.assertEqual({name: self.saved(name) for name in expected}, expected)
+
+    def test_a_rewritten_backup_with_other_cells_replaces_nothing(self):
+        self.patch(pruning, "_differences", lambda *_: ())
+        self.assertRaises(BackupDamaged, self.prune)
+        self.assertEqual(self.saved(self.latest.name), self.contents(self.table))
 
 
 def backup(lacking="", holes=0, unlisted=0, cluster="ours"):

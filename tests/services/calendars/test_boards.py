@@ -2,6 +2,7 @@
 
 from datetime import UTC
 
+from penncloud.services.base.rights import Edit, NotAllowed
 from penncloud.services.calendars import board_columns, boards
 from penncloud.services.calendars.board_columns import (
     MAX_NAME_CHARS,
@@ -12,6 +13,7 @@ from penncloud.services.calendars.board_columns import (
 from penncloud.services.calendars.boards import move_card, read_board
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.collections.collections import BadCollection
+from tests.harness.guests import add_guest
 from tests.services.calendars.case import CalendarCase, event
 
 
@@ -117,3 +119,10 @@ class ColumnTests(CalendarCase):
         self.do(self.columns.remove(self.view, "todo"))
         self.refused(self.columns.remove(self.view, "doing"))
         self.assertEqual(self.ids(), ["doing", "done"])
+
+    def test_a_guest_who_edits_the_calendar_changes_no_column(self):
+        guest = self.do(add_guest(self.cloud))
+        item = self.view.collection.id
+        self.do(self.cloud.grants.give("calendars", "ann", item, guest, can_edit=True))
+        view = self.do(self.calendars.open(guest, "ann~default")).require(Edit)
+        self.assertRaises(NotAllowed, self.do, self.columns.add(view, "Mine"))
