@@ -85,7 +85,7 @@ class Machine:
         self._lookups: dict[str, tuple[float, list[str]]] = {}
 
     def use_coordinators(self, addresses: Sequence[str]) -> None:
-        """Also connect to the store through these coordinators, as the configured ones may be gone."""
+        """Connect to the store through these coordinators, as the configured ones may be gone."""
         self._table.use_coordinators(addresses)
 
     def zones(self, provider: Provider) -> Zones:
