@@ -12,7 +12,7 @@ from tests.journeys.scriptless import (
 from tests.tiers import second_tier
 from tests.web.mail.sample_messages import MBOX
 
-# Shows the longest count everywhere, and returns those that cover a symbol or leave the window or the rail.
+# Sets each badge to its longest count. Returns the badges that cover a symbol or overflow the window or rail.
 _MISPLACED_COUNTS = """() => {
   const counts = [...document.querySelectorAll(":is(.bar, .apps) [data-count]")];
   counts.forEach((each) => Object.assign(each, {hidden: false, textContent: "99+"}));

@@ -103,7 +103,7 @@ def effects_of_lost_machines(view: ClusterView) -> set[str]:
 
 
 def _largest_lag(tablet: TabletInfo) -> int:
-    """Leave out the learners, which lack all writes until their first copy is complete."""
+    """Return the largest lag of a replica. Learners do not count, because they are still copying."""
     return max((lag for id_, lag in tablet.lag.items() if id_ not in tablet.learners), default=0)
 
 

@@ -673,7 +673,7 @@ class Content:
 
 
 def _can_succeed(old: OldFile, mark: MovedFile) -> bool:
-    """Return whether a file can be a later version of the one that a mark records."""
+    """Return whether a source file can be a newer version of the file that was imported earlier."""
     if old.is_namesake_of(mark):
         return False
     return old.modified is None or mark.modified is None or old.modified >= mark.modified

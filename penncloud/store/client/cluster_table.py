@@ -140,7 +140,7 @@ class ClusterTable(ReadMethods, MutationMethods, JointWriter):
         """Do nothing: connections are made when there are requests."""
 
     def use_coordinators(self, addresses: Sequence[str]) -> None:
-        """Use the coordinators at these addresses (host:port), or the configured ones if there are none."""
+        """Set the coordinators' addresses (host:port). An empty list selects the configured addresses."""
         self._locator.use_coordinators(addresses)
 
     def stop(self) -> None:

@@ -43,7 +43,7 @@ class TabletLocator:
         self.use_coordinators(())
 
     def use_coordinators(self, addresses: Sequence[str]) -> None:
-        """Use the coordinators at these addresses, or the configured ones if there are none."""
+        """Set the coordinators' addresses. An empty list selects the configured addresses."""
         wanted = dict.fromkeys(addresses or self._configured)
         for address in [each for each in self._coordinators if each not in wanted]:
             self._coordinators.pop(address).close()

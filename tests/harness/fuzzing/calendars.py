@@ -86,7 +86,7 @@ def _use(content):
 
 
 def board_card(given):
-    """A task has a place on its board, and keeps one that is written."""
+    """Check that any task has a position on its board, and that a written position is read back."""
     try:
         task = CalendarObject(
             b"BEGIN:VCALENDAR\r\nBEGIN:VTODO\r\nUID:a\r\n%b\r\nEND:VTODO\r\nEND:VCALENDAR\r\n"

@@ -22,7 +22,7 @@ BLANK = Manifest("b", 0.0, "c", [], 0, 0, "0", [], 0)
 
 
 class FakeCase(SynchronousTestCase):
-    """`steps` gets what the fakes are asked to do."""
+    """The fakes append their calls to `steps`."""
 
     def setUp(self):
         async def run_in_thread(function, *arguments):

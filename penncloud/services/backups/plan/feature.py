@@ -128,7 +128,7 @@ class BackupPlanFeature(Feature):
         try:
             await self._run_at_agent(environment, await self.find_agent(stored.plan))
         except BackupFailed:
-            # A killed run has left its progress behind. One that still runs records it again.
+            # A killed backup cannot clear its progress. A backup that still runs writes it again.
             await self.plans.record_progress(None)
             raise
         stored, state = await self.plans.read()

@@ -49,9 +49,8 @@ class WordLeftovers:
         if await row.get(_CLEANED) == file.etag:
             return True
         try:
-            with suppress(
-                CannotOpen, BlobDamaged
-            ):  # One bad file must not keep its folder private.
+            # One unreadable file must not prevent sharing its folder.
+            with suppress(CannotOpen, BlobDamaged):
                 await note_cleaned(row, await self._clean(owner, file))
         except FileLocked:
             return False
