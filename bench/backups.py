@@ -95,7 +95,8 @@ def main() -> None:
         results = directory / "results"
         shutil.rmtree(results, ignore_errors=True)
         results.mkdir(parents=True)
-        with running(directory / "original", 1) as site:
+        with running(directory / "original") as site:
+            site.wait_for_copies()
             _fill(site, data)
             ours = dict(_measure_penncloud(site, code, results, data))
         backup_mb = disk_mb(results / "ours")

@@ -44,9 +44,12 @@ def main() -> None:
     scales = {"grown": arguments.scale, "small": min(_SMALL_SCALE, arguments.scale)}
     with ExitStack() as stack:
         directory = Path(arguments.keep or stack.enter_context(temporary_directory())).absolute()
+        names = ["grown"] if arguments.alone else list(scales)
+        # All start before any grows, or a new machine could take the ports of a kept cloud.
+        sites = {name: stack.enter_context(running(directory / name)) for name in names}
         subjects = []
-        for name in ["grown"] if arguments.alone else scales:
-            site = stack.enter_context(running(directory / name, arguments.machines))
+        for name, site in sites.items():
+            site.grow_to(arguments.machines)
             mail = arguments.mail if name == "grown" else ()
             organisation = Organisation.of(arguments.users, scales[name], mail)
             subjects.append(Subject(site, organisation, corpus))

@@ -92,6 +92,11 @@ class Site:
         self.machines.append(Machine(self.directory / f"machine-{number}"))
         self.machines[-1].start_with("join", self.first.invite(), "--no-systemd", *_START)
 
+    def grow_to(self, machines: int) -> None:
+        while len(self.machines) < machines:
+            self.add_machine()
+        self.wait_for_copies()
+
     def wait_for_copies(self) -> dict[str, Any]:
         """Wait until each machine has each tablet, and return the status."""
         deadline, pauses_s = time.monotonic() + LIMIT_S, growing_pauses_s()
@@ -105,16 +110,13 @@ class Site:
 
 
 @contextmanager
-def running(directory: Path, machines: int) -> Iterator[Site]:
+def running(directory: Path) -> Iterator[Site]:
     """Run the cloud in a directory, or a new one."""
     directory.mkdir(parents=True, exist_ok=True)
     with name_server() as port:
         site = Site(directory, port)
         try:
             site.start()
-            while len(site.machines) < machines:
-                site.add_machine()
-            site.wait_for_copies()
             yield site
             site.stop()
         finally:

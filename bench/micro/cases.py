@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import re
+import subprocess
 import sys
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -16,12 +18,15 @@ from attrs import evolve, frozen
 from bench.day.measurements import arrive, run_phase
 from bench.day.office import Office, open_office
 from bench.day.record import percentile
-from bench.day.setups import Servers
+from bench.day.setups import Servers, wait_until_settled
 from bench.day.workload import Day, Organisation
 from bench.directories import temporary_directory
 from bench.install import Trial, time_up
 from bench.micro.instance import Instance, instance
 from bench.revisions import WORKING_TREE
+from penncloud.deploy.agents.processes import CHILD_MODULE
+from tests.processes.cluster import RunningCluster, program_environment
+from tests.waiting import PATIENCE_S, wait_until
 
 MIB: Final = 1024 * 1024
 _IDLE_S: Final = 3.0
@@ -63,16 +68,22 @@ class Trials:
             return asyncio.run(self._measure(office, [machine]))
 
     def ec2(self, data: Path) -> dict[int, Column]:
-        """Start a cluster on one instance, which sizes its caches, and then spread its servers."""
+        """Start a cluster on one instance, which sizes its caches, and then spread its servers.
+
+        Each server starts again as a program of its own, as under systemd. A forked one has the code of all
+        roles in its memory.
+        """
         with ExitStack() as stack:
             machines = [stack.enter_context(instance(self.limit_bytes)) for _ in _EC2_MACHINES]
             office, _ = stack.enter_context(self._office("cluster", data))
-            pids = office.servers.pids
-            for machine, names in zip(machines, _EC2_MACHINES, strict=True):
-                machine.adopt(pids[name] for name in names)
-                machine.reserve_like(pids["agent"])
+            cluster, pids = office.servers.cluster, office.servers.pids
             for name in pids.keys() - {"agent"}.union(*_EC2_MACHINES):
-                office.servers.cluster.penncloud("node", "stop", name)
+                cluster.penncloud("node", "stop", name)
+            for machine, names in zip(machines, _EC2_MACHINES, strict=True):
+                machine.reserve_like(pids["agent"])
+                for name in names:
+                    pids[name] = stack.enter_context(_moved(cluster, name, machine))
+            wait_until_settled(cluster)
             return asyncio.run(self._measure(office, machines))
 
     @contextmanager
@@ -112,6 +123,22 @@ class Trials:
             **{title: str(len(after[title] - before[title])) for title in _FALSE_ALARMS},
             "CPU time of all servers, s": f"{work.total_cpu_s:.1f}",
         }
+
+
+@contextmanager
+def _moved(cluster: RunningCluster, name: str, machine: Instance) -> Iterator[int]:
+    """Take a server away from its agent, run it on `machine`, and yield its pid."""
+    cluster.penncloud("node", "stop", name)
+    layout, role = cluster.layout, name.partition("-")[0]
+    python = machine.write_launcher(layout.root.parent / f"python-{name}", sys.executable)
+    command = [python, "-m", CHILD_MODULE, str(os.getpid()), str(layout.log(name))]
+    command += [f"penncloud-{role}", "--config", str(layout.configuration(name))]
+    with subprocess.Popen(command, cwd=layout.root, env=program_environment()) as process:
+        try:
+            wait_until(lambda: cluster.is_listening(name), f"{name} listens", PATIENCE_S)
+            yield process.pid
+        finally:
+            process.kill()
 
 
 @contextmanager

@@ -8,7 +8,7 @@ import signal
 import tempfile
 import threading
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Final
@@ -51,13 +51,6 @@ class Instance:
         path.write_text("\n".join(lines))
         path.chmod(0o755)
         return str(path)
-
-    def adopt(self, pids: Iterable[int]) -> None:
-        """Move running processes here. The kernel does not move their memory, so it is reserved."""
-        for pid in pids:
-            self.reserve_like(pid)
-            for members in self._member_lists():
-                members.write_text(str(pid))
 
     def reserve_like(self, pid: int) -> None:
         """Count as much memory as used as a process has now, including what it shares."""
