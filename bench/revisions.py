@@ -68,12 +68,19 @@ def checked_out(commit: str) -> Iterator[Revision]:
         export(name, revision.code)
         if not (vendor := revision.code / "static/vendor").exists():
             shutil.copytree(ROOT / "static/vendor", vendor)  # Frontends would not follow a link.
+        _minify(revision.code / "static")
         # Otherwise each child process might have to compile what it imports.
         revision.run("-m", "compileall", "-q", "penncloud")
         imported = revision.run("-Pc", "import penncloud; print(penncloud.__file__)").decode()
         if not imported.startswith(directory):
             raise SystemExit(f"--against: the servers of {name} would import {imported}")
         yield revision
+
+
+def _minify(static: Path) -> None:
+    """Let an earlier commit serve bundles, as an installed release does."""
+    if (script := static / "minify.cjs").exists():
+        subprocess.run(["node", script, static, ROOT / "node_modules/esbuild"], check=True)
 
 
 def short_name(commit: str) -> str:
