@@ -221,7 +221,7 @@ NOT_EXECUTED = {
     r"python -m bench\.caldav": "needs Radicale, which scripts/interop downloads",
     r"python -m bench\.spreadsheet_files( .*)?": "needs workbooks from the network, or a minute",
     r"python -m bench\.formulas\.\w+( .*)?": "needs workbooks from the network, or LibreOffice",
-    r"python -m bench\.install .*": "needs the network, and some minutes",
+    r"python -m bench\.install( .*)?": "needs the network, and some minutes",
     r"python -m bench\.word_survival .*": "needs documents from the network, and LibreOffice",
     r"python -m bench\.calls": "needs root and Firefox. tests.processes.calls uses the same stage",
     r"systemctl mask( --now)? coturn|ufw allow 3478": "changes the services or the firewall of the machine",
