@@ -64,7 +64,7 @@ class _HomePage(Pages):
             areas=areas,
             checklists=checklists,
             is_zone_known=zone is not UTC,
-            usage=usage,
+            storage=self._context.macro("components.html", "storage")(usage),
         )
 
     async def _checklists_and_usage(self, user: str, csrf: str) -> tuple[str, Usage]:

@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from functools import cached_property
 from typing import TypeVar
 
-from attrs import evolve, field, frozen
+from attrs import evolve, frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import Listed, Size, tr
@@ -39,9 +39,9 @@ class Usage:
     cloud_free: the free space of the whole cloud, where it is known and shown (see `CloudSpace`).
     """
 
-    parts: Mapping[str, int] = field(eq=lambda parts: tuple(parts.items()))
+    parts: Mapping[str, int]
     quota: int
-    labels: Mapping[str, str] = field(hash=False)
+    labels: Mapping[str, str]
     cloud_free: int | None = None
 
     @property
