@@ -444,7 +444,10 @@ class Groups:
                 await self._follow_users(name, users)
 
     async def _write(self, name: str, version: int, group: Group | None) -> None:
-        """Write a group, or delete it if `group` is None. Raises Conflict if the cell's version differs."""
+        """Save a group, or delete it if `group` is None.
+
+        Raises Conflict if the stored group has changed since it was read at `version`.
+        """
         column = GROUPS[name]
         change = column.delete() if group is None else _checked_put(name, group)
         await self._jobs.mutate(
