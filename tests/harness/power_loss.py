@@ -21,7 +21,7 @@ def _leave_lock(lock: Any, kind: Any, _error: Any, _traceback: Any) -> Deferred[
 
 def _report_unraisable(event: Any) -> None:
     is_unfinished = str(event.exc_value) == "coroutine ignored GeneratorExit"
-    if not (is_unfinished and getattr(event.object, "__name__", "") == "_run_user"):
+    if not (is_unfinished and "._run_user " in (event.err_msg or "")):
         _default_hook(event)
 
 

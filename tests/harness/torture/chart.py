@@ -20,6 +20,7 @@ _COLOURS: Final = {
     "pause": "#e08e0b",
     "partition": "#8e44ad",
     "wipe": "#2c3e50",
+    "damage": "#8d6e63",
     "disk-full": "#16a085",
     "clock": "#2980b9",
 }

@@ -246,7 +246,13 @@ class Client(LineOnlyReceiver):
                 violations.append(f"liveness: {self._config.name}: {workload.name}: {error}")
             except (Unavailable, StorageFailed) as error:
                 violations.append(f"liveness: {self._config.name}: {workload.name}: {error}")
+        if self._config.node:
+            violations += await self._unrepaired_damage()
         return violations
+
+    async def _unrepaired_damage(self) -> list[str]:
+        damage = await self._access.table.list_damage()
+        return [f"not repaired: {each}" for each in (*damage.cells, *damage.ranges)]
 
     def _write_report(self, file: str) -> None:
         reports = ClientReport(

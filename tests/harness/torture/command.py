@@ -46,6 +46,12 @@ from tests.harness.torture.tmpfs import MountError, TmpfsDisks
 _MAX_MINUTES: Final = 24 * 60
 # Marks the directory of a run. Other non-empty directories are never used.
 _MARK: Final = "torture"
+# With these settings, a server soon has tables to damage, and finds the damage before the next fault.
+_DAMAGE_SETTINGS: Final = (
+    ("storage", "memtable_bytes", 2**22),
+    ("storage", "scrub_rest_s", 2),
+    ("storage", "scrub_bytes_per_s", 2**28),
+)
 
 
 def parser() -> argparse.ArgumentParser:
@@ -196,6 +202,7 @@ def _torture(arguments: argparse.Namespace, directory: Path, seed: int) -> int:
             now=environment.now,
             disks=capabilities.disks,
             clocks="clock" in capabilities.nemeses,
+            settings=_DAMAGE_SETTINGS if "damage" in capabilities.nemeses else (),
             changed=_report_exit,
         )
         running = Run(environment, testbed, options, directory, _print, results)

@@ -12,6 +12,8 @@ from typing import Final, Protocol
 
 from attrs import frozen
 
+from tests.harness.memory_disk import Decay
+from tests.harness.torture.damage import DECAYS, KINDS, SCRUBBED_KINDS, damage_file
 from tests.harness.torture.testbed import Testbed
 
 # Maximum duration of a fault, and the pause between faults that do not overlap.
@@ -138,6 +140,41 @@ class Wipe:
 
 
 @frozen
+class Damage:
+    """Damages one of a server's files of the kind `file`. `seed` chooses the file and the place.
+
+    With `restarts`, the server is killed before, and started again at once. The rest of the duration is
+    for its scrub and its repairs.
+    """
+
+    at_s: float
+    duration_s: float
+    server: str
+    file: str
+    how: Decay
+    restarts: bool
+    seed: int
+    kind = "damage"
+    is_exclusive = True
+
+    async def begin(self, testbed: Testbed) -> None:
+        if self.restarts:
+            await testbed.kill(self.server)
+        testbed.pause(self.server)
+        damage_file(testbed.data(self.server), self.file, self.how, random.Random(self.seed))
+        testbed.resume(self.server)
+        if self.restarts:
+            testbed.restart(self.server)
+
+    def end(self, testbed: Testbed) -> None:
+        pass
+
+    def __str__(self) -> str:
+        state = "killed" if self.restarts else "running"
+        return f"damage {self.server} ({state}), {self.file}: {self.how.value}"
+
+
+@frozen
 class FullDisk:
     """Fills a server's disk."""
 
@@ -248,6 +285,12 @@ def _wipe(rng: random.Random, victims: Victims, at_s: float, duration_s: float) 
     return Wipe(at_s, duration_s, rng.choice(victims.storages))
 
 
+def _damage(rng: random.Random, victims: Victims, at_s: float, duration_s: float) -> Fault:
+    server, file, how = rng.choice(victims.storages), rng.choice(KINDS), rng.choice(DECAYS)
+    restarts = file not in SCRUBBED_KINDS or rng.random() < 0.4
+    return Damage(at_s, duration_s, server, file, how, restarts, rng.getrandbits(32))
+
+
 def _full_disk(rng: random.Random, victims: Victims, at_s: float, duration_s: float) -> Fault:
     return FullDisk(at_s, duration_s, rng.choice(victims.storages))
 
@@ -261,6 +304,7 @@ NEMESES: Final[Mapping[str, Draw]] = {
     "pause": _pause,
     "partition": _partition,
     "wipe": _wipe,
+    "damage": _damage,
     "disk-full": _full_disk,
     "clock": _clock,
 }
@@ -273,8 +317,10 @@ def draw(
     faults: list[Fault] = []
     at_s = rng.uniform(0.2, 2.0)
     while at_s < length_s - 0.5 and nemeses:
-        duration_s = min(rng.choice((0.3, 1.0, 2.0, 4.0, LONGEST_S)), length_s - at_s)
-        faults.append(NEMESES[rng.choice(nemeses)](rng, victims, at_s, duration_s))
+        kind = rng.choice(nemeses)
+        wanted_s = LONGEST_S if kind == Damage.kind else rng.choice((0.3, 1.0, 2.0, 4.0, LONGEST_S))
+        duration_s = min(wanted_s, length_s - at_s)
+        faults.append(NEMESES[kind](rng, victims, at_s, duration_s))
         overlaps = rng.random() < _OVERLAPS
         at_s += rng.uniform(0.0, duration_s) if overlaps else duration_s + rng.uniform(*_PAUSE_S)
     return faults

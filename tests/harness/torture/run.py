@@ -39,7 +39,7 @@ from tests.harness.torture.client_protocol import (
     WriteReport,
     frontend_of,
 )
-from tests.harness.torture.faults import Fault, Victims, draw
+from tests.harness.torture.faults import Damage, Fault, Victims, draw
 from tests.harness.torture.results import FaultRecord, Results, read_reports
 from tests.harness.torture.steal_time import StealTime
 from tests.harness.torture.testbed import Testbed
@@ -62,6 +62,8 @@ _MAX_ERRORS: Final = 3
 _INTERNAL_ERROR: Final = re.compile(
     r"#critical\]|Unhandled [Ee]rror|Traceback \(most recent call last\)|of a checkpoint are missing"
 )
+# These indicate a bug only in a run that damages no files.
+_DAMAGE_REPORT: Final = re.compile(r"#critical\] (the log|tablet \d+) is damaged: ")
 
 
 @frozen
@@ -354,9 +356,14 @@ class Run:
             found = 0
             for file in sorted(path.parent.glob(f"{path.name}*")):
                 for line in file.read_text("utf-8", "replace").splitlines():
-                    if _INTERNAL_ERROR.search(line) and found < _MAX_ERRORS:
+                    if self._indicates_bug(line) and found < _MAX_ERRORS:
                         found += 1
                         yield f"internal error: {server}: {line.strip()[:200]} (see {file})"
+
+    def _indicates_bug(self, line: str) -> bool:
+        if Damage.kind in self._options.nemeses and _DAMAGE_REPORT.search(line):
+            return False
+        return bool(_INTERNAL_ERROR.search(line))
 
 
 async def _gather[T](parameters: Sequence[Deferred[T]]) -> list[T]:

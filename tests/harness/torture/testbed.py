@@ -223,6 +223,9 @@ class Testbed:
     def log(self, server_id: str) -> Path:
         return self._layout.log(server_id)
 
+    def data(self, server_id: str) -> Path:
+        return self._layout.data(server_id)
+
     # -- faults ----------------------------------------------------------------------------------
 
     async def kill(self, *server_ids: str) -> None:
