@@ -9,6 +9,7 @@ from penncloud.platform.config import read_file
 from tests.compatibility.campus_data import FETCHED, Campus, schedule_by_mail, subjects
 from tests.compatibility.cloud import Api, App, digest, password_of, post_form
 from tests.compatibility.mail_provider import mail_provider
+from tests.compatibility.studio_data import FOOTAGE, Studio
 from tests.compatibility.survey import differences, messages, survey
 from tests.compatibility.team_data import example_mail
 from tests.processes.user import RequestFailed
@@ -211,3 +212,24 @@ class ChecksSince08(ChecksSince05):
             lambda: f"not canceled: {olga.get(day)}",
             PATIENCE_S,
         )
+
+
+class ChecksSince09(ChecksSince08):
+    def check_changes(self):
+        super().check_changes()
+        self.check_copy()
+        self.check_deleted_user()
+
+    def check_copy(self):
+        """A copy keeps the chunks that it has shared with its original."""
+        pia = Studio(self.cloud, self.expected).browser("pia")
+        post_form(pia, "/file/delete", {"folder": "root", "item": ":take.bin"})
+        post_form(pia, "/file/trash/empty", {})
+        self.assertEqual(pia.download("Cut/take.bin"), FOOTAGE)
+
+    def check_deleted_user(self):
+        admin = Api(self.cloud, self.expected["tokens"]["bob"])
+        admin.post("/deletions/rolf/cancel")
+        rolf = self.cloud.user("rolf")
+        rolf.log_in(password_of("rolf"))
+        self.assertEqual(rolf.download("kept.txt"), b"kept")

@@ -27,6 +27,7 @@ from tests.compatibility.cloud import DOMAIN, App, Cloud, password_of, post_form
 from tests.compatibility.club_data import Club
 from tests.compatibility.daily_data import fill_daily
 from tests.compatibility.office_data import Office
+from tests.compatibility.studio_data import Studio
 from tests.compatibility.survey import LINK_PASSWORD, differences, messages, survey
 from tests.compatibility.team_data import fill_teams
 from tests.packaging import releases
@@ -55,7 +56,7 @@ _OWN_SETTINGS = {
     ),
 }
 _OWN_SETTINGS[0, 7] = (*_OWN_SETTINGS[0, 6], "cluster.disabled_parts=forms")
-_OWN_SETTINGS[0, 8] = _OWN_SETTINGS[0, 7]
+_OWN_SETTINGS[0, 8] = _OWN_SETTINGS[0, 9] = _OWN_SETTINGS[0, 7]
 
 
 def main(version):
@@ -166,6 +167,8 @@ def fill(cloud, release):
         result |= Club(cloud, result).fill()
     if release >= (0, 8):
         result |= Campus(cloud, result).fill()
+    if release >= (0, 9):
+        result |= Studio(cloud, result).fill()
 
     def is_queue_idle():
         items = json.loads(cloud.run_all("mail queue --json")[0])["queue"]

@@ -20,6 +20,7 @@ from tests.compatibility.cloud import App, digest
 from tests.compatibility.club_data import Club
 from tests.compatibility.daily_survey import survey_daily
 from tests.compatibility.office_data import Office
+from tests.compatibility.studio_data import Studio
 from tests.waiting import PATIENCE_S, wait_until
 
 SEARCHES = (
@@ -79,6 +80,8 @@ def survey(cloud, release, secrets):
         found["api"]["office"] = Office(cloud, secrets).survey()
     if release >= (0, 8):
         found["api"]["campus"] = Campus(cloud, secrets).survey()
+    if release >= (0, 9):
+        found["api"]["studio"] = Studio(cloud, secrets).survey()
     return found
 
 

@@ -11,7 +11,7 @@ from tests.harness.simulation.decay import FILES
 
 # A server that has lost both manifests needs an administrator.
 KINDS: Final = tuple(kind for kind in FILES if kind != "both manifests")
-# A running server reads these. It would notice damage to the others only at a later start, among other faults.
+# A running server scrubs these. It notices damage to the others only when it starts.
 SCRUBBED_KINDS: Final = ("values", "table", "meta")
 DECAYS: Final = (Decay.FLIP, Decay.ZERO, Decay.TRUNCATE, Decay.REMOVE)
 _SECTOR_BYTES: Final = 512
