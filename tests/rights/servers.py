@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 from collections import Counter
 from functools import cache, cached_property
 from random import Random
@@ -171,6 +172,14 @@ def _picture(kind, data):
 
 
 class Servers:
+    def __new__(cls, *_arguments, **_options):
+        """Free the previous servers, which is fastest while they are in the processor's cache.
+
+        In `__init__`, that would move the new instance to an older generation, and keep it much longer.
+        """
+        gc.collect(0)
+        return super().__new__(cls)
+
     def __init__(self, snapshot: Snapshot, make_table=_CopyingTable) -> None:
         self.clock = ReactorWithLookups()
         self.clock.advance(snapshot.time_s)
