@@ -27,6 +27,7 @@ def press_with_control(page, *keys):
 
 
 class KeyboardLayoutTests(WordJourney, ChatCase):
+    @second_tier
     def test_word_file(self):
         ann = self.new_user("layoutword")
         page = self.open_file(ann, word_file(paragraph("Plan")))

@@ -19,6 +19,7 @@ _RED = "rgb(192, 0, 0)"
 
 
 class TemplateJourney(MailCase):
+    @second_tier
     def test_saving_inserting_and_editing(self) -> None:
         tessa = self.new_user("tessa")
         page, press, write = tessa.page, tessa.page.keyboard.press, tessa.page.keyboard.type

@@ -133,6 +133,7 @@ class PdfJourney(FilesCase):
             page.get_by_role("button", name="Download your version").click()
         self.assertTrue(has_ink(download.value.path().read_bytes(), NAME))
 
+    @second_tier
     def test_arrow_keys_turn_the_pages_of_a_presentation(self):
         slides = pdf_with_pages([[f"Slide {number}"] for number in range(1, 6)])
         visitor = self.open_folder("presley", {"a.pdf": slides, "b.txt": b"b"})

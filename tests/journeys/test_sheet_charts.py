@@ -32,6 +32,7 @@ class SheetChartJourney(DocumentJourney):
         wait_for_grid(visitor.page)
         return visitor.page
 
+    @second_tier
     def test_measurements_become_a_chart_that_is_edited_moved_copied_and_deleted(self):
         visitor = self.new_user("ann.plots")
         page = self.open(visitor, "Spring.xlsx", MEASURED)

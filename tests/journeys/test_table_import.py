@@ -5,11 +5,13 @@ from __future__ import annotations
 from playwright.sync_api import expect
 
 from tests.journeys.journey import Journey
+from tests.tiers import second_tier
 
 TABLE = b"Nr;Wer;E-Mail;Ort\n1;Kim Lee;kim@partner.example;Ulm\n2;Bo Berg;bo@partner.example;Bonn\n"
 
 
 class TableImportJourney(Journey):
+    @second_tier
     def test_a_table_from_files_becomes_contacts(self) -> None:
         user = self.new_user("tabea")
         page = user.page

@@ -113,6 +113,7 @@ class WordEditorTests(WordJourney):
         expect(page.get_by_role("link", name="View or restore that version")).to_be_visible()
         self.assertEqual(texts_of(self.stored(ann)("w:p")), ["Plan", "Budg"])
 
+    @second_tier
     def test_tables_pictures_links_and_footers_are_inserted(self):
         ann = self.new_user("wordinserts")
         page = self.open_file(ann, word_file(paragraph()))

@@ -56,6 +56,7 @@ class SpellingTests(DocumentJourney):
         wait_for_state(visitor.page, "saved")
         return visitor.page
 
+    @second_tier
     def test_mistakes_are_marked_corrected_and_added_to_the_dictionary(self):
         visitor = self.new_user("sam.spelling")
         requested = []

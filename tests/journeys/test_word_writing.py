@@ -72,6 +72,7 @@ class WordWritingTests(WordJourney):
         self.assertEqual(texts_of(find("w:moveTo")), ["Soo", "n"])
         self.assertEqual(texts_of(find("w:footnote[@w:id='1']")), ["Soo12n"])
 
+    @second_tier
     def test_the_prompts_of_empty_fields_are_shown_and_kept(self):
         ann = self.new_user("wordprompts")
         prompts = {
@@ -87,6 +88,7 @@ class WordWritingTests(WordJourney):
             expect(text_box(page)).to_contain_text(prompt)
         self.assertEqual(texts_of(self.stored(ann)("w:p")), ["Dear", *prompts])
 
+    @second_tier
     def test_typing_makes_lists_links_and_quotes_and_one_undo_reverts_each(self):
         ann = self.new_user("wordautoformat")
         page = self.open_file(ann, word_file(paragraph(), language="de"))
@@ -159,6 +161,7 @@ class WordWritingTests(WordJourney):
         expect(printout).to_contain_text("Plan")
         expect(printout.locator(cursors)).to_have_count(0)
 
+    @second_tier
     def test_a_phone_has_readable_lines_but_the_file_keeps_its_pages(self):
         ann = self.new_user("wordreflow")
         ann.page.set_viewport_size({"width": 390, "height": 700})
