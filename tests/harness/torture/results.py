@@ -185,6 +185,8 @@ def verdict(results: Results) -> list[str]:
         *_gap_in_words(results),
         *results.notes,
     ]
+    if skipped := counts["faults skipped"]:
+        lines.append(f"{skipped} faults skipped, because a tablet lacked replicas")
     if results.violations:
         lines += [f"VIOLATION {text}" for text in results.violations]
         lines.append(f"verdict: {len(results.violations)} violations")

@@ -242,7 +242,7 @@ class Run:
         if not violations:
             checked = await auditor.call(CheckHistories, files=files)
             violations += checked.violations
-            self.results.counts["undecided"] += len(checked.undecided)
+            violations += [f"undecided: {text}" for text in checked.undecided]
         self.results.add_violations(f"round {number}: {text}" for text in violations)
         for file in files:
             if not violations:

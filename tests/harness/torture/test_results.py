@@ -156,5 +156,9 @@ class ResultsTests(SynchronousTestCase):
         self.assertIn("VIOLATION round 1: the sum is wrong", lines)
         self.assertEqual(lines[-1], "verdict: 1 violations")
 
+    def test_skipped_faults_are_named(self) -> None:
+        self.results.counts["faults skipped"] = 9
+        self.assertIn("9 faults skipped, because a tablet lacked replicas", verdict(self.results))
+
     def test_chart_of_an_empty_run(self) -> None:
         ElementTree.fromstring(svg(self.results, "nothing"))

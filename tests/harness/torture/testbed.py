@@ -275,6 +275,7 @@ class Testbed:
 
     def fill_disk(self, server_id: str) -> None:
         assert self._disks is not None
+        self._disks.shrink(self._layout.data(server_id))
         self._disks.fill(self._layout.data(server_id))
 
     def free_disk(self, server_id: str) -> None:

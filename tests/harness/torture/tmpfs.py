@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import errno
 import os
+import shutil
 import subprocess
 from pathlib import Path
 from typing import Final
@@ -20,7 +21,7 @@ _COMMAND_S: Final = 20.0
 DISK_BYTES: Final = 2 * 2**30
 _BALLAST: Final = "ballast"
 # The kernel allocates a piece completely or not at all, and the server writes to the disk meanwhile.
-_LARGEST_PIECE_BYTES: Final = 64 * 2**20
+_LARGEST_PIECE_BYTES: Final = 16 * 2**20
 _PAGE_BYTES: Final = 4096
 
 
@@ -32,14 +33,15 @@ class MountError(PennCloudError):
 class TmpfsDisks:
     """The file systems mounted over the servers' data directories."""
 
-    _mounted: list[Path] = field(factory=list)
+    # The size of each.
+    _mounted: dict[Path, int] = field(factory=dict)
 
     def add(self, directory: Path, size_bytes: int = DISK_BYTES) -> None:
         """Mount an empty file system over a directory. Raises MountError."""
         unmount(directory)
         options = f"size={size_bytes},mode=0700"
         _run("mount", "-t", "tmpfs", "-o", options, "penncloud-torture", str(directory))
-        self._mounted.append(directory)
+        self._mounted[directory] = size_bytes
 
     def check_available(self, directory: Path) -> None:
         """Raise MountError if file systems cannot be mounted on this machine."""
@@ -50,6 +52,11 @@ class TmpfsDisks:
             self.remove()
         finally:
             probe.rmdir()
+
+    def shrink(self, directory: Path) -> None:
+        """Leave little free space until `free_disk`, because filling a gibibyte can take a minute."""
+        used_bytes = shutil.disk_usage(directory).used
+        _resize(directory, min(self._mounted[directory], used_bytes + _LARGEST_PIECE_BYTES))
 
     def fill(self, directory: Path) -> None:
         """Use all free space."""
@@ -68,11 +75,12 @@ class TmpfsDisks:
 
     def free_disk(self, directory: Path) -> None:
         (directory / _BALLAST).unlink(missing_ok=True)
+        _resize(directory, self._mounted[directory])
 
     def remove(self) -> None:
         """Unmount everything. No process may have open files any more."""
         while self._mounted:
-            unmount(self._mounted.pop())
+            unmount(self._mounted.popitem()[0])
 
 
 def unmount(directory: Path) -> None:
@@ -80,6 +88,10 @@ def unmount(directory: Path) -> None:
     while directory.is_mount():
         # A killed process keeps its files for a moment after its command line is gone.
         _run("umount", "--lazy", str(directory))
+
+
+def _resize(directory: Path, size_bytes: int) -> None:
+    _run("mount", "-o", f"remount,size={size_bytes}", str(directory))
 
 
 def _run(*command: str) -> None:
