@@ -218,6 +218,10 @@ class ChecksSince09(ChecksSince08):
     def check_changes(self):
         super().check_changes()
         self.check_copy()
+
+    def check_restore(self):
+        """A canceled deletion would stay canceled after a restore, so this comes last."""
+        super().check_restore()
         self.check_deleted_user()
 
     def check_copy(self):
@@ -225,6 +229,7 @@ class ChecksSince09(ChecksSince08):
         pia = Studio(self.cloud, self.expected).browser("pia")
         post_form(pia, "/file/delete", {"folder": "root", "item": ":take.bin"})
         post_form(pia, "/file/trash/empty", {})
+        self.cloud.run("purge")
         self.assertEqual(pia.download("Cut/take.bin"), FOOTAGE)
 
     def check_deleted_user(self):
