@@ -11,6 +11,7 @@ class OpenForm:
         page = BeautifulSoup(html, "html.parser")
         self._form = next(x for x in page.select(selector) if x.find(attrs={"name": field}))
         self.action = urljoin(path, self._form.get("action", ""))
+        self.is_multipart = self._form.get("enctype") == "multipart/form-data"
         self.fields = {}
         for control in self._form.select(":is(input, select, textarea)[name]:not([disabled])"):
             if not control.find_parent("template"):

@@ -8,6 +8,7 @@ A killed restore also cannot finish the `await` in its `finally` blocks. Python'
 """
 
 import sys
+import traceback
 from typing import Any
 
 from twisted.internet.defer import Deferred, DeferredLock, succeed
@@ -21,7 +22,8 @@ def _leave_lock(lock: Any, kind: Any, _error: Any, _traceback: Any) -> Deferred[
 
 def _report_unraisable(event: Any) -> None:
     is_unfinished = str(event.exc_value) == "coroutine ignored GeneratorExit"
-    if not (is_unfinished and "._run_user " in (event.err_msg or "")):
+    files = [each.filename for each in traceback.extract_tb(event.exc_traceback)]
+    if not (is_unfinished and any("restore" in each for each in files)):
         _default_hook(event)
 
 

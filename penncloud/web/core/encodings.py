@@ -84,6 +84,7 @@ class TextUpload:
             "encoding_question.html",
             readings=self._readings,
             resent=resent,
+            has_file=bool(self.data),  # Only the routes for files take multipart forms.
             needs_file=not is_resent,
             back_url=back_url,
         )

@@ -4,6 +4,7 @@ import re
 
 from penncloud.platform.scheduling.long_bytes import stream_of
 from penncloud.services.sheets.model import SHORT_DATE, Resize, SetCells, SetStyle, Style
+from tests.edits.open_form import OpenForm
 from tests.harness.jobs import run_due_jobs
 from tests.services.sheets import workbooks
 from tests.services.word.documents import document, paragraph
@@ -56,6 +57,13 @@ class MergeTests(ApiCase):
         preview = (await browser.get(url)).text
         self.assertRegex(preview, "(?s)The table has 1 row.*1 hidden row is left out.*>3</a>")
 
+    async def test_empty_last_cells_of_a_sheet_cause_no_warning(self):
+        rows = [["Email", "Name", "Remark"], ["grace@penncloud", "Grace"]]
+        cells = [(y, x, value) for y, row in enumerate(rows) for x, value in enumerate(row)]
+        link = await self.upload("short.xlsx", workbooks.apply(b"", SetCells(1, cells)))
+        body = {"table": {"link": link}, "folder": "drafts", "uid": await self.draft("Hi")}
+        self.assertEqual((await self.ada.call("POST", "/mail/merges", body))["notes"], [])
+
     async def test_a_spreadsheet_is_previewed_as_displayed_tested_and_sent(self):
         browser = self.frontend.browser()
         await browser.log_in("ada")
@@ -101,12 +109,17 @@ class MergeTests(ApiCase):
         letter = await self.upload("letter.docx", document(paragraph("{{Name}}")))
         message = f"ada/drafts/{await self.draft('Hi')}"
         fields = {"link": link, "message": message, "document": letter}
-        for url in ("/mail/merges", "/mail/merges/letters"):
-            self.assertIn("MAC-ROMAN: Jürgen", (await browser.post(url, fields)).text)
-        fields["encoding"] = "mac-roman"
-        preview = (await browser.post("/mail/merges", fields)).header("location")
+
+        async def answer_question(url):
+            page = (await browser.post(url, fields)).text
+            self.assertIn("MAC-ROMAN: Jürgen", page)
+            question = OpenForm(browser, url, page, "encoding")
+            self.assertFalse(question.is_multipart, "the route would refuse it")
+            return await question.fill("encoding", "mac-roman").submit()
+
+        preview = (await answer_question("/mail/merges")).header("location")
         self.assertIn("Thanks, Jürgen", (await browser.get(preview)).text)
-        letters = await browser.post("/mail/merges/letters", fields)
+        letters = await answer_question("/mail/merges/letters")
         self.assertEqual(texts(letters.body), ["Jürgen"])
         body = {"table": {"link": link, "encoding": "mac-roman"}, "document": letter}
         self.assertEqual(

@@ -14,6 +14,8 @@ from typing import Final, NamedTuple
 # Stands for a line break within a cell, so that the number of a line is that of its row.
 LINE_BREAK: Final = "\v"
 _LINE_END: Final = re.compile(r"\r\n?|\n")
+# A sheet's rows end at their last value. They are filled up, because a shorter row would look broken.
+_MAX_PADDED_CELLS: Final = 100
 
 
 class TableFile(NamedTuple):
@@ -34,8 +36,11 @@ def file_of_rows(rows: Sequence[Sequence[object]]) -> bytes:
     """Return rows of values as tab-separated UTF-8. None is an empty cell."""
     text = io.StringIO()
     writer = csv.writer(text, delimiter="\t", lineterminator="\n")
+    width = min(max(map(len, rows), default=0), _MAX_PADDED_CELLS)
     for row in rows:
         cells = [_LINE_END.sub(LINE_BREAK, _text_of(value)) for value in row]
+        if cells:
+            cells += [""] * (width - len(cells))
         # Without any tab, the commas in a single column would count as separators.
         writer.writerow(cells if len(cells) > 1 else [*cells, ""])
     return text.getvalue().encode(errors="replace")
