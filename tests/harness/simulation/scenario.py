@@ -105,6 +105,7 @@ class ClusterScenario:
     # Workloads that every seed uses.
     always: tuple[Callable[[random.Random], Workload], ...] = ()
     cluster: type[Cluster] = Cluster
+    stop_within_s: float = STOP_WITHIN_S
 
     def simulate(self, seed: int, limits: Limits = NO_LIMITS, keep_trace: bool = False) -> Result:
         """Run one seed. Every error becomes a violation of the result."""
@@ -130,6 +131,7 @@ class _Run:
         self._writers = rng.choice((1, 3))
         self._readers = rng.choice((0, 1, 2))
         self._deadline_s = rng.choice((2.0, 5.0, 15.0))
+        self._stop_within_s = scenario.stop_within_s
         chosen = [kind for kind in scenario.workloads if rng.random() < 0.6]
         kinds = [*scenario.always, *chosen] or [rng.choice(scenario.workloads)]
         self._workloads = [kind(world.random(f"workload/{n}")) for n, kind in enumerate(kinds)]
@@ -188,7 +190,7 @@ class _Run:
         cluster.heal()
         world.run(HEALED_S)
         self._stopping = True
-        if not world.run(STOP_WITHIN_S, self._users_stopped):
+        if not world.run(self._stop_within_s, self._users_stopped):
             self._report("liveness: operations take longer than their deadline")
             return
         self._run_final_operations()

@@ -52,6 +52,8 @@ _REPLICATION_FAULTS: Final = (
     nemeses.clock_jumps,
 )
 
+# A restore consists of many operations, each of which can wait seconds for a stalling disk.
+_RESTORE_S: Final = 60.0
 _RESTORE_FAULTS: Final = (
     *_REPLICATION_FAULTS,
     *(nemeses.split_faults,) * 4,
@@ -337,6 +339,7 @@ _SCENARIOS: Final[tuple[Scenario, ...]] = (
         _RESTORE_FAULTS,
         Settings(clients=1, splits="sometimes"),
         (4.0, 12.0),
+        stop_within_s=_RESTORE_S,
     ),
     ClusterScenario(
         "async-restores",
@@ -345,6 +348,7 @@ _SCENARIOS: Final[tuple[Scenario, ...]] = (
         _RESTORE_FAULTS,
         Settings(clients=1, splits="sometimes", replication="async"),
         (4.0, 12.0),
+        stop_within_s=_RESTORE_S,
     ),
 )
 

@@ -8,6 +8,8 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 
+from attrs import evolve
+
 from tests.harness.checkers.workloads import Registers
 from tests.harness.mutants import mutant
 from tests.harness.simulation import nemeses
@@ -120,7 +122,12 @@ class SeedTests(SimulationCase):
 
     @second_tier
     def test_restore_ends_soon_although_the_store_splits_a_tablet_first(self) -> None:
-        self.assertEqual(self.simulate("restores", 80248).violations, [])
+        impatient = evolve(SCENARIOS["restores"], stop_within_s=30.0)
+        self.assertEqual(impatient.simulate(80248).violations, [])
+
+    @second_tier
+    def test_restore_ends_on_stalling_disks(self) -> None:
+        self.assertEqual(self.simulate("restores", 930000).violations, [])
 
     def test_purges(self) -> None:
         self.assert_no_violations("purges", range(5, 9))
