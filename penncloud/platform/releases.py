@@ -19,7 +19,7 @@ from penncloud.platform.resources import version
 LOCK: Final = Path(__file__).parents[1] / "constraints.txt"
 
 # As in CHANGELOG.md. A development version counts from the latest release.
-RELEASE_DATE: Final = "2027-01-04"
+RELEASE_DATE: Final = "2027-01-10"
 # `penncloud upgrade` writes this file into a virtual environment when that is complete.
 BUILD_FILE: Final = "penncloud-build"
 _DAY_S: Final = 86400
