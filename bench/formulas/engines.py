@@ -147,6 +147,7 @@ RELEASES: Final = {
     "0.6 page": Engine(releases.RELEASES["0.6"], _page_of_0_6),
     "0.7": Engine(releases.RELEASES["0.7"]),
     "0.8": Engine(releases.RELEASES["0.8"]),
+    "0.9": Engine(releases.RELEASES["0.9"]),
 }
 
 

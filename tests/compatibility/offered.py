@@ -30,7 +30,7 @@ ROLES = ("coordinator", "storage", "http", "smtp", "imap", "lb", "single")
 _PUBLIC_ROUTE = re.compile(
     r"route (?!HEAD)(\S+ /(api/v1|\.well-known|dav|calendars|addressbooks|principals|ocs|\w+\.php|oauth"
     r"|hooks|[aA]utodiscover|mail/config-v1\.1\.xml|healthz)(/.*)?"
-    r"|GET /((book|f|lists|public/calendars|s)/<>.*)|POST /s/<>/(unlock|upload))"
+    r"|GET /((book|f|lists|public/calendars|s)/<>.*|call/<>)|POST /s/<>/(unlock|upload))"
 )
 
 

@@ -18,6 +18,7 @@ from tests.compatibility.data_checks import (
     ChecksSince04,
     ChecksSince05,
     ChecksSince08,
+    ChecksSince09,
     DataChecks,
 )
 from tests.compatibility.make_release_data import RELEASES
@@ -116,3 +117,7 @@ class Release07Tests(Release06Tests):
 
 class Release08Tests(ReleaseMixin, ChecksSince08, SynchronousTestCase):
     release = (0, 8)
+
+
+class Release09Tests(ReleaseMixin, ChecksSince09, SynchronousTestCase):
+    release = (0, 9)

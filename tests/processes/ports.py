@@ -16,7 +16,7 @@ from penncloud.deploy.data_directory.topology import Options, Topology, plan_top
 # A cloud's SMTP port is this far above its base port. Tests may use the ports between them.
 SMTP_OFFSET = 29
 # The data in `tests/compatibility/releases` was made with these base ports, and keeps its internal ports.
-_RELEASE_BASE_PORTS = (25_370, 22_370, 20_120, 29_750, 21_034, 16_423, 18_899, 16_857)
+_RELEASE_BASE_PORTS = (25_370, 22_370, 20_120, 29_750, 21_034, 16_423, 18_899, 16_857, 18_346)
 # Above 10080, which browsers refuse, and below the ports of outgoing connections (from 32768).
 BLOCKS = range(10_100, 15_000, 20)
 _BASE_PORTS = range(15_000, 31_700)
