@@ -4,11 +4,10 @@ Such a host is discarded with its coroutines, which Python closes by GeneratorEx
 lock would then continue the next coroutine of the discarded host, so importing this module changes
 `async with DeferredLock()`: it does not release the lock on GeneratorExit.
 
-A killed restore also cannot finish the `await` in its `finally` blocks. Python's complaint is left out.
+A killed program also cannot finish the `await` in its `finally` blocks. Python's complaint is left out.
 """
 
 import sys
-import traceback
 from typing import Any
 
 from twisted.internet.defer import Deferred, DeferredLock, succeed
@@ -21,9 +20,7 @@ def _leave_lock(lock: Any, kind: Any, _error: Any, _traceback: Any) -> Deferred[
 
 
 def _report_unraisable(event: Any) -> None:
-    is_unfinished = str(event.exc_value) == "coroutine ignored GeneratorExit"
-    files = [each.filename for each in traceback.extract_tb(event.exc_traceback)]
-    if not (is_unfinished and any("restore" in each for each in files)):
+    if str(event.exc_value) != "coroutine ignored GeneratorExit":
         _default_hook(event)
 
 

@@ -46,7 +46,8 @@ from penncloud.store.table import PAGE_CELLS, StorageFailed, Unavailable, after
 from penncloud.store.wire.limits import MAX_VALUE_BYTES
 
 HOLD_S: Final = 1.0
-MAX_ATTEMPTS: Final = 10
+# Enough for a series of splits on slow disks, as after a restore.
+MAX_ATTEMPTS: Final = 30
 _RETRY_S: Final = 1.0
 _READ_TIMEOUT_S: Final = 15.0
 # A server drops a snapshot that is not read for two minutes, and one tablet can take longer.

@@ -129,6 +129,10 @@ class SeedTests(SimulationCase):
     def test_restore_ends_on_stalling_disks(self) -> None:
         self.assertEqual(self.simulate("restores", 930000).violations, [])
 
+    @second_tier
+    def test_restore_waits_for_a_series_of_splits(self) -> None:
+        self.assertEqual(self.simulate("async-restores", 942099).violations, [])
+
     def test_purges(self) -> None:
         self.assert_no_violations("purges", range(5, 9))
 
