@@ -53,7 +53,7 @@ _TOKEN: Final = re.compile(
 )
 _TIME_FIELD: Final = re.compile(r"([ymdhs])\1*|\[(?:h+|m+|s+)\]", re.IGNORECASE)
 # A currency and a region, of which either can be missing.
-_TAG: Final = re.compile(r'\[\$([^]"-]*)-?([^]]*)\]')
+_TAG: Final = re.compile(r'\[\$([^]"-]*+)-?([^]]*)\]')
 
 
 def built_in_code(number: int, region: str = "") -> str:
@@ -76,7 +76,7 @@ def region_data(region: str) -> babel.Locale:
 
 def region_of_names(code: str, region: str) -> str:
     """Return the region that a code names for its months and days, or else the reader's."""
-    named = (_named_region(tag[2]) for tag in _TAG.finditer(code))
+    named = (_named_region(tag[2]) for tag in _TAG.finditer(code[:_MAX_CODE_CHARS]))
     return next(filter(None, named), region)
 
 

@@ -11,7 +11,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.services.calendars.ical.objects import CalendarObject
 from penncloud.services.moving.outlook.child import convert
 from penncloud.services.moving.outlook.folders import arrange
-from penncloud.services.moving.outlook.items import MEETING, Attachment, Damaged, Item
+from penncloud.services.moving.outlook.items import CATEGORIES, MEETING, Attachment, Damaged, Item
 from penncloud.services.moving.outlook.wire import FolderFacts
 from tests.services.moving.pst_files import BERLIN, at, minutes, pattern, typed
 
@@ -85,6 +85,13 @@ class MailTests(SynchronousTestCase):
 
 
 class ObjectTests(SynchronousTestCase):
+    def test_overlapping_categories_are_ignored(self):
+        """They could repeat a long text thousands of times."""
+        text = "Red".encode("utf-16-le")
+        for offsets, expected in (((16, 18, 20), ["R", "e", "d"]), ((16, 22, 16), [])):
+            values = {CATEGORIES: (0x101F, struct.pack("<4I", 3, *offsets) + text)}
+            self.assertEqual(Item(values).categories, expected)
+
     def test_series(self):
         for data, expected in (
             (pattern(0, 2880, [], "2030-03-30", "2030-04-01"), "03-30 08, 04-01 07"),

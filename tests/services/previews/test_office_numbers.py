@@ -3,7 +3,7 @@
 from hypothesis import given, settings, strategies
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services.previews.office_format_codes import built_in_code
+from penncloud.services.previews.office_format_codes import built_in_code, region_of_names
 from penncloud.services.previews.office_numbers import format_number, format_text
 
 JUNE_3 = 47637.6
@@ -93,6 +93,9 @@ class NumberFormatTests(SynchronousTestCase):
 
     def test_a_date_with_a_language_has_its_separator(self):
         self.assertEqual(shown(JUNE_3, r"[$-407]d/\ mmmm\ yyyy;@", "en-US"), "3. Juni 2030")
+
+    def test_only_the_beginning_of_an_overlong_code_is_searched(self):
+        self.assertEqual(region_of_names("0" * 500 + "[$-407]", "fr"), "fr")
 
     def test_dates_of_old_macs_count_from_1904(self):
         self.assertEqual(format_number("1", "yyyy-mm-dd", is_from_1904=True), "1904-01-02")

@@ -122,7 +122,9 @@ class Item:
         count = int.from_bytes(data[:4], "little")
         if not kind & _MULTIPLE or 4 + 4 * count > len(data):
             return []
-        offsets = (*struct.unpack_from(f"<{count}I", data, 4), len(data))
+        offsets = [*struct.unpack_from(f"<{count}I", data, 4), len(data)]
+        if offsets != sorted(offsets):
+            return []
         return [data[start:end] for start, end in pairwise(offsets)]
 
     def _decode(self, key: int, data: bytes) -> str:
