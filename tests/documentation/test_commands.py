@@ -115,7 +115,7 @@ EXECUTED_BY = {
         "tests.processes.test_dns.DnsTests.test_commands"
     ),
     r"penncloud user deletions": "tests.cli.people.test_accounts.ListTests.test_json",
-    r"python -m tests\.processes\.test_mail_failures \d+": (
+    r"\S*python -m tests\.processes\.test_mail_failures \d+": (
         "tests.processes.test_mail_failures.MailFailureTests"
     ),
     r"penncloud (join( TOKEN.*)?|install --data \S+ --now)": (

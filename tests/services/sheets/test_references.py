@@ -4,6 +4,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.sheets.model import Delete, Insert
 from penncloud.services.sheets.references import copy_formula, rename_sheet, shift_formula
+from penncloud.services.sheets.xlsx.tables import replace_references
 
 
 class ReferenceTests(SynchronousTestCase):
@@ -33,3 +34,11 @@ class ReferenceTests(SynchronousTestCase):
             "Jan!A1+SUM(Jan:Mar!A1)+Jan!#REF!", "Jan", None, ["Jan", "Feb", "Mar"]
         )
         self.assertEqual(removed, "#REF!+SUM(Feb:Mar!A1)+#REF!")
+
+
+class TableReferenceTests(SynchronousTestCase):
+    def test_a_long_name_of_a_sheet_is_read_once(self):
+        """Reading it again from each letter would take hours."""
+        sheet = "Costs" * 1_000_000
+        replaced = replace_references(f"{sheet}!A1+Costs[Net]", "Costs", "Bills{}".format)
+        self.assertEqual(replaced.removeprefix(sheet), "!A1+Bills[Net]")

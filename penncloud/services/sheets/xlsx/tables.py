@@ -35,7 +35,8 @@ from penncloud.services.sheets.xlsx.package import Link
 from penncloud.services.sheets.xlsx.styles import Styles
 from penncloud.services.sheets.xlsx.worksheet import StoredCell, Worksheet
 
-_REFERENCE: Final = re.compile(rf"{TEXT}|{QUOTED}|{BRACKETS}|({WORD})({BRACKETS})?(?![(!])")
+# The last alternative skips the name of a function or a sheet, which would be tried again at each letter.
+_REFERENCE: Final = re.compile(rf"{TEXT}|{QUOTED}|{BRACKETS}|({WORD})({BRACKETS})?(?![(!])|{WORD}")
 _ITEM: Final = re.compile(r"\[((?:'.|[^\[\]'])++)\]")
 _SPECIFIERS: Final = ("#all", "#data", "#headers", "#totals", "#this row")
 _MAX_NAME_LENGTH: Final = 255
