@@ -35,7 +35,7 @@ KEEP_OLD_NAMES = {
     "offline copies of earlier mail": r"/offline/items/mail",
     "earlier events": r"/events\b|/calendar/\w+/export",
     "earlier notifications": r"/notifications",
-    "the old address as a sender": r"/mail/(settings|compose|drafts/|merges)",
+    "the old address as a sender": r"/mail/(settings|compose|(@lab/)?drafts/|merges)",
     "stored data": r"/export$|/admin/cells|/jobs",
     "the log is searchable by both": r"/audit",
     "ids that apps have stored": r"^/ocs/|^/session$",

@@ -117,11 +117,16 @@ class ReferenceTests(TestCase):
             cells = list(repository.all_cells(manifest.name, manifest.tablets))
             contents = {(c.row, c.col) for c in cells if c.col in (b"data", b"raw")}
             others = [cell for cell in cells if (cell.row, cell.col) not in contents]
-            # The contents of deleted files wait for the cleanup.
+            # The contents of deleted files and messages wait for the cleanup.
             deleted = {
                 (b"blob/%b/0" % c.col.removeprefix(b"garbage/"), b"data")
                 for c in others
                 if c.col.startswith(b"garbage/")
+            }
+            deleted |= {
+                (b"message/" + c.col.split(b"/")[1], b"raw")
+                for c in others
+                if c.col.startswith(b"released/")
             }
             self.assertEqual(
                 set(find_gaps(others, repository.value, DECLARATIONS)), contents - deleted
