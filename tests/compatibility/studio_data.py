@@ -152,7 +152,7 @@ class Studio:
         pia.post(f"{_BOARD}/cards/{first['name']}/move", column=column, after=last["name"])
 
     def _fill_form(self):
-        """Of quin's two answers, one is approved. Both are in a spreadsheet."""
+        """Create a form with a spreadsheet. Quin submits two answers, and pia approves the first."""
         pia, quin = self._api("pia"), self._api("quin")
         questions = [{"id": "cost", "kind": "text", "title": "Kosten"}]
         design = {"title": "Expenses", "questions": questions}

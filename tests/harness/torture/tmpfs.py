@@ -54,7 +54,7 @@ class TmpfsDisks:
             probe.rmdir()
 
     def shrink(self, directory: Path) -> None:
-        """Leave little free space until `free_disk`, because filling a gibibyte can take a minute."""
+        """Shrink the file system so that `fill` is fast. `free_disk` restores its size."""
         used_bytes = shutil.disk_usage(directory).used
         _resize(directory, min(self._mounted[directory], used_bytes + _LARGEST_PIECE_BYTES))
 

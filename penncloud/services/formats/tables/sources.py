@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 # Stands for a line break within a cell, so that the number of a line is that of its row.
 LINE_BREAK: Final = "\v"
 _LINE_END: Final = re.compile(r"\r\n?|\n")
-# A sheet's rows end at their last value. They are filled up, because a shorter row would look broken.
+# Rows are padded with empty cells up to this width, because imports warn about short rows.
 _MAX_PADDED_CELLS: Final = 100
 
 
