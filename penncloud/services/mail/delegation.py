@@ -18,6 +18,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.i18n import account_name, tr
 from penncloud.services.base.access_rules import AccessRule, Difference
 from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.consequences import Action, Consequence
 from penncloud.services.base.jobs.queue import JobKind
 from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.base.notifications import Notification
@@ -182,6 +183,16 @@ class Delegation:
         with suppress(MailboxClosed):
             await self._return_withheld(mailbox)
 
+    async def consequences(self, action: Action) -> list[Consequence]:
+        """Describe the delegations that end if a user is disabled or deleted."""
+        if action.is_group:
+            return []
+        user = action.name
+        ended = [(user, each.user) for each in await self.delegates(user)]
+        for owner in await self._mailbox(user).row.keys(SHARED):
+            ended += [(owner, user) for each in await self.delegates(owner) if each.user == user]
+        return [_lost_access(owner, delegate) for owner, delegate in ended]
+
     async def _end(self, owner: str, is_ended: Callable[[Delegate], bool]) -> int:
         mailbox = self._mailbox(owner)
         ended = list(filter(is_ended, await mailbox.row.get(DELEGATES) or ()))
@@ -259,6 +270,15 @@ class Delegation:
             async for piece in mailbox.row.scan(PIECES, max_value=0):
                 unused = WITHHELD[piece.key[0]].if_missing()
                 await mailbox.row.write([delegates.if_unchanged(), unused, piece.delete()])
+
+
+def _lost_access(owner: str, delegate: str) -> Consequence:
+    text = tr(
+        "{delegate} can no longer read and answer the mail of {name}.",
+        delegate=account_name(delegate),
+        name=account_name(owner),
+    )
+    return Consequence("loss", "delegate", f"{account_name(owner)}/{account_name(delegate)}", text)
 
 
 async def _withhold_all(mailbox: Mailbox[Manage]) -> None:

@@ -341,6 +341,8 @@ class MailFeature(Feature):
             yield each
         for each in await self.scheduling.consequences(action):
             yield each
+        for each in await self.delegation.consequences(action):
+            yield each
         for each in await self.dependents.consequences(action):
             yield each
 

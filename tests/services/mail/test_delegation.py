@@ -4,6 +4,7 @@ from attrs import evolve
 from msgspec.structs import replace
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.services.base.consequences import Action
 from penncloud.services.base.records import RowCache
 from penncloud.services.base.revocable import revocable_key
 from penncloud.services.base.rights import SYSTEM
@@ -59,6 +60,27 @@ class DelegationCase(SynchronousTestCase):
         """Change an account, without the steps that follow such a change."""
         account = replace(self.do(self.cloud.accounts.get(name)), **fields)
         self.do(USER_ROWS.open(self.world.table, name).put(ACCOUNT, account))
+
+
+class PreviewTests(DelegationCase):
+    def preview(self, verb, name):
+        found = self.do(self.cloud.previews.of(Action(verb, name), actor="admin")).consequences
+        return [(each.effect, each.subject, each.text) for each in found if each.kind == "delegate"]
+
+    def test_disabling_or_deleting_either_user_ends_the_delegation(self):
+        self.do(self.grant("bob"))
+        ended = [("loss", "alice/bob", "bob can no longer read and answer the mail of alice.")]
+        for verb in ("disable", "delete"):
+            self.assertEqual(self.preview(verb, "alice"), ended)
+            self.assertEqual(self.preview(verb, "bob"), ended)
+            self.assertEqual(self.preview(verb, "carol"), [])
+
+    def test_expired_and_other_delegations_are_not_named(self):
+        self.do(self.grant("bob"))
+        self.do(self.grant("carol", START_S + 200))
+        self.world.offset_s += 100
+        self.assertEqual(self.preview("disable", "bob"), [])
+        self.assertEqual([each[1] for each in self.preview("disable", "alice")], ["alice/carol"])
 
 
 class GrantTests(DelegationCase):
