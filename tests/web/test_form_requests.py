@@ -10,7 +10,9 @@ from penncloud.services.files.feature import FilesFeature
 from penncloud.services.forms import sheet_flows
 from penncloud.services.forms.answers import Submission
 from penncloud.services.forms.feature import FormsFeature
+from penncloud.services.sheets.model import MAX_ROWS, SetStyle, Style
 from tests.harness.jobs import run_due_jobs
+from tests.services.sheets import workbooks
 from tests.services.sheets.workbooks import LocalRenderer
 from tests.web.api.case import ApiCase, basic
 
@@ -185,6 +187,20 @@ class SheetFlowTests(ClaimsCase):
             ],
         )
         self.assertTrue((await self.ada.call("GET", f"{self.path}/sheet"))["is_up_to_date"])
+
+    async def test_a_new_row_gets_the_number_format_of_its_column(self):
+        await self.connect()
+        browser, url = self.ada.browser, f"/dav{self.FILE}"
+        column = (await self.ada.call("GET", f"/cells?path={self.FILE}"))["values"][0].index(
+            "Amount"
+        )
+        cents = SetStyle(1, (0, column, MAX_ROWS - 1, column), Style(format="0.00"))
+        formatted = workbooks.apply((await browser.send("GET", url, None, {})).body, cents)
+        await browser.send("PUT", url, formatted, {})
+        await self.claim("Taxi", "12.50")
+        self.assertEqual(await self.rows("Amount"), [(12.5,)])
+        book = workbooks.read((await browser.send("GET", url, None, {})).body)
+        self.assertEqual(book.styles[book.sheets[0].cells[1][column].s].format, "0.00")
 
     async def ask(self, **titles):
         """Replace the form's questions, which are given by their IDs."""
