@@ -266,6 +266,7 @@ async def _run_cluster(
 
                     if how_to_log_in := await add_samples(environment, cluster):
                         print_line(how_to_log_in)
+                        print_line("The last 30 days in the admin console's graphs are sample data")
                 if arguments.detach:
                     detach_from_terminal()
                 await stop
