@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -128,6 +129,21 @@ class SingleTests(SynchronousTestCase):
         cluster.stop()
         cluster.start()
         self.assertEqual(ada.chat_messages(), chat)
+
+    def test_a_copy_of_the_directory_starts_only_when_the_original_has_stopped(self) -> None:
+        original = self.create_cluster()
+        original.penncloud("kv", "put", "row", "column", "before the copy")
+        original.stop()
+        copy = RunningCluster(shutil.copytree(original.layout.root, self.mktemp()))
+        self.addCleanup(copy.kill_all)
+        original.start()
+        with self.assertRaises(CommandFailed) as refusal:
+            copy.start()
+        self.assertIn("is running with a copy of this data directory", str(refusal.exception))
+        original.penncloud("kv", "put", "row", "column", "after the copy")
+        original.stop()
+        copy.start()
+        self.assertEqual(copy.penncloud("kv", "get", "row", "column").stdout, b"before the copy")
 
     def test_admin_password_is_not_kept(self) -> None:
         """No file has the password when the cloud is ready. It still works after a restart."""
