@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+from pathlib import Path
 from typing import Final
 
 import msgspec
@@ -36,7 +37,7 @@ class Connector:
     def local_cluster(self, layout: Layout) -> Cluster:
         """Return the configuration of the cluster in a data directory.
 
-        Raises ConfigurationError, or Unavailable if the directory has no cluster.
+        Raises ConfigurationError, or Unavailable if the directory has no cluster of its own.
         """
         document = cluster_file.read(layout)
         if document is None:
@@ -44,6 +45,7 @@ class Connector:
             raise Unavailable(
                 f"no cluster in {layout.root}; use --data or --coordinators ({DATA_HINT})"
             )
+        _refuse_copy(layout, document)
         cluster = read_cluster(layout)
         addresses = [address_text(entry.host, entry.port) for entry in document.coordinators]
         return msgspec.structs.replace(
@@ -61,6 +63,18 @@ class Connector:
     def public_resolver(self, environment: Environment, server: str) -> Resolver:
         """Return a resolver for the cloud's records as others see them. Raises ConfigurationError."""
         return configured_resolver(environment.reactor, server, is_public=True)
+
+
+def _refuse_copy(layout: Layout, document: cluster_file.ClusterFile) -> None:
+    """Raise Unavailable if the addresses in `cluster.json` are those of another directory's servers."""
+    if document.tls is None:
+        return
+    original = Layout(Path(document.tls.ca).parent.parent)
+    if original.cluster_file.exists() and not original.root.samefile(layout.root):
+        raise Unavailable(
+            f"{layout.root} is a copy of {original.root}, and has not been started; use --data with"
+            " the directory of the running cloud"
+        )
 
 
 def connector_of(arguments: argparse.Namespace) -> Connector:
