@@ -29,9 +29,10 @@ if IS_TEST_RUN:
         max_examples=100 if IS_LONG else 30,
     )
     settings.load_profile("penncloud")
-    if not IS_LONG and hasattr(providers, "is_local_module_file"):
+    if not IS_LONG:
         # Hypothesis would parse all our loaded modules, to try their constants as examples.
         providers.is_local_module_file = lambda _path: False
+        providers.constants_from_imports = lambda _modules: providers.Constants()
 
     # Only ends tests that hang. On a busy machine, starting servers can take trial's two minutes.
     util.DEFAULT_TIMEOUT_DURATION = 600.0
