@@ -34,10 +34,12 @@ class InstanceTests(MicroCase):
         self.addCleanup(process.kill)
         return process
 
+    @second_tier
     def test_too_much_memory_is_an_oom_kill(self):
         self.assertEqual(self.start(f"b'x' * {128 * MIB}").wait(), -9)
         self.assertEqual(self.instance.oom_kills, 1)
 
+    @second_tier
     def test_memory_and_cores_are_seen_and_nothing_is_left(self):
         process = self.start(
             f"import os, signal; kept = b'x' * {32 * MIB}\n"

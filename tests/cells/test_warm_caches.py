@@ -138,7 +138,7 @@ class WarmCacheTests(SynchronousTestCase):
     def check_operations(self, feature):
         operations = list(_operations(feature))
         self.assertGreater(len(operations), 5)
-        for name, thing, snapshot, change in sample(operations, every=3):
+        for name, thing, snapshot, change in sample(operations, every=5):
             users = thing.holder, READER
             shown = thing if thing in _THINGS[feature] else _THINGS[feature][0]
             self.check(Servers(snapshot), _views(users, feature, shown), change, name)

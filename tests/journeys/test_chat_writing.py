@@ -8,6 +8,7 @@ from playwright.sync_api import expect
 
 from tests.journeys.browser import paste
 from tests.journeys.chat_case import ChatCase
+from tests.tiers import second_tier
 
 PASTE = """(field, bytes) => {
   const clipboardData = new DataTransfer();
@@ -17,6 +18,7 @@ PASTE = """(field, bytes) => {
 
 
 class ChatWritingTests(ChatCase):
+    @second_tier
     def test_message_with_a_mention_code_and_a_picture(self):
         writer = self.with_channel("wilma-writes", private=True)
         self.add_accounts("otto-outside")

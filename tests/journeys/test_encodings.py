@@ -5,11 +5,13 @@ from playwright.sync_api import expect
 from tests.journeys.browser import wait_for
 from tests.journeys.document_case import DocumentJourney, wait_for_state
 from tests.journeys.sheet_page import enter, shown, wait_for_grid
+from tests.tiers import second_tier
 
 TABLE = "Jürgen;Köln\r\n"
 
 
 class EncodingJourney(DocumentJourney):
+    @second_tier
     def test_a_table_from_a_mac_is_edited_in_its_encoding(self):
         visitor = self.new_user("ann.encoding")
         page = visitor.page

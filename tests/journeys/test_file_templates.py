@@ -8,9 +8,11 @@ from playwright.sync_api import expect
 
 from tests.journeys.files_case import FilesCase, choose_new
 from tests.services.previews.office_files import changed
+from tests.tiers import second_tier
 
 
 class TemplateJourney(FilesCase):
+    @second_tier
     def test_a_template_creates_a_document(self) -> None:
         template = changed("report.docx", "[Content_Types].xml", "document.main", "template.main")
         visitor = self.open_folder(

@@ -7,6 +7,7 @@ from playwright.sync_api import expect
 from tests.harness.guests import ADDRESS
 from tests.journeys.document_case import DocumentJourney, wait_for_state
 from tests.journeys.shared import VisitedCluster
+from tests.tiers import second_tier
 
 
 class GuestJourney(DocumentJourney):
@@ -20,6 +21,7 @@ class GuestJourney(DocumentJourney):
         self.addCleanup(self.cloud.kill_all)
         self.cloud.start()
 
+    @second_tier
     def test_a_guest_in_a_group_gets_its_tasks_but_not_its_contacts(self):
         url, run = self.cloud.url, self.cloud.penncloud
         uma, gina = self.new_user("uma.office", url), self.new_visitor("gina")

@@ -165,6 +165,7 @@ class MailJourney(MailCase):
             self.assertEqual(download.value.suggested_filename, name)
             self.assertEqual(download.value.path().read_bytes(), f"Text of {name}".encode())
 
+    @second_tier
     def test_draft_is_not_lost_when_a_frontend_dies(self) -> None:
         """The draft is saved through another frontend, opened from the folder Drafts, and sent."""
         waldtraut = self.new_user("waldtraut")

@@ -20,6 +20,7 @@ _IS_AT_THE_RIGHT = """(block) => {
 
 
 class TypingJourney(MailCase):
+    @second_tier
     def test_last_words_survive_a_reload_and_closing_the_tab(self):
         severin = self.new_user("severin")
         page, origin = severin.page, self.origin(severin)

@@ -7,9 +7,11 @@ from zipfile import ZipFile
 from playwright.sync_api import expect
 
 from tests.journeys.journey import Journey
+from tests.tiers import second_tier
 
 
 class OfficeJourney(Journey):
+    @second_tier
     def test_a_claim_is_approved(self) -> None:
         treasurer, volunteer = self.new_user("tressa"), self.new_user("claimant")
         page, own = treasurer.page, volunteer.page

@@ -100,6 +100,7 @@ class _WordJourney(DocumentJourney):
 
 
 class WordPastingTests(_WordJourney):
+    @second_tier
     def test_google_docs_keeps_its_paragraphs_and_google_sheets_fills_a_table(self) -> None:
         text = self.open_file("pastecells", _table("ab", "cd"), paragraph())
         text.get_by_text("d", exact=True).click()

@@ -40,6 +40,7 @@ def field(instruction, result):
 
 
 class WordEditorTests(WordJourney):
+    @second_tier
     def test_formats_and_replacements_reach_the_file(self):
         ann = self.new_user("wordformats")
         page = self.open_file(ann, word_file(paragraph("Plan"), paragraph("one cat, two cats")))

@@ -36,6 +36,7 @@ def press(page, *keys):
 
 
 class WordWritingTests(WordJourney):
+    @second_tier
     def test_what_is_added_within_a_tracked_insertion_is_not_its_authors(self):
         bob = self.new_user("wordauthor")
         page = self.open_file(bob, word_file(paragraph(tracked("within thirty days"))))

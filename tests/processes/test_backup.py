@@ -12,6 +12,7 @@ from tests.processes.cluster import RunningCluster, program_environment
 from tests.processes.forked_python import ForkedPython
 from tests.processes.ports import free_base_port, port_options
 from tests.processes.user import RequestFailed, User
+from tests.tiers import second_tier
 from tests.waiting import PATIENCE_S
 
 PASSWORD = "alice's password"
@@ -68,6 +69,7 @@ class BackupTests(SynchronousTestCase):
         alice.post_chat("fourth", os.urandom(16).hex())
         self.assertEqual(alice.chat_messages(), ["first", "second", "third", "fourth"])
 
+    @second_tier
     def test_a_move_accepts_nothing_after_its_backup_and_closes_nothing(self) -> None:
         directory = str(Path(self.mktemp()).absolute())
         old, new = (RunningCluster(self.mktemp(), ["--single"]) for _ in range(2))
@@ -94,6 +96,7 @@ class BackupTests(SynchronousTestCase):
         old.start()
         self.user(old).log_in(PASSWORD)
 
+    @second_tier
     def test_access_is_closed_if_others_could_reach_the_original(self) -> None:
         directory = str(Path(self.mktemp()).absolute())
         old, new = (RunningCluster(self.mktemp(), ["--single"]) for _ in range(2))

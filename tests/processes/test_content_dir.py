@@ -46,6 +46,7 @@ class ContentDirTests(SynchronousTestCase):
         paths = list(self.directory.rglob("*.values"))
         self.assertEqual({path.resolve().is_relative_to(directory) for path in paths}, {True})
 
+    @second_tier
     def test_move_of_a_running_cloud_and_a_missing_mount(self):
         self.start()
         self.assertIn("probably not mounted", self.refusal("contents", "move", str(self.big)))

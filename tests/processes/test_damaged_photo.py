@@ -63,6 +63,7 @@ class DamagedPhotoTests(SynchronousTestCase):
     def notifications(self, user):
         return self.cluster.penncloud("notification", "list", user).stdout.decode()
 
+    @second_tier
     def test_with_a_backup_the_photo_heals_itself(self):
         target, key = self.directory / "backups", self.directory / "key"
         self.cluster.penncloud("backup-plan", "set", str(target), f"--key-file={key}")

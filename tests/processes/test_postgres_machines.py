@@ -71,6 +71,7 @@ class ReplacementTests(PostgresCase):
 
 @disaster
 class ChangingCloudTests(PostgresCase):
+    @second_tier
     def test_a_machine_that_was_removed_while_it_was_away_stops_its_servers(self):
         first = self.machines.up(*self.options)
         second = self.machines.join(first)
@@ -82,6 +83,7 @@ class ChangingCloudTests(PostgresCase):
         wait_until(lambda: list(states(first)) == ["machine-1"], "it is listed again", PATIENCE_S)
         self.assertIn("has left", second.run("node", "leave", "--yes"))
 
+    @second_tier
     def test_a_machine_needs_the_same_database_and_keeps_its_token_until_then(self):
         server, _, name = self.url.rpartition("/")
         os.environ["PGDATABASE"] = name

@@ -95,7 +95,7 @@ test("an open editor keeps nothing after a logout", async (t) => {
   await hasFile(ann, "secret\nx");
 });
 
-test("offline typing, the cursor and Undo outlast a renewal for a differing checksum", async (t) => {
+test("offline typing, the cursor and Undo outlast a renewal for a differing checksum", { skip: Boolean(process.env.PENNCLOUD_FIRST_TIER) }, async (t) => {
   const [ann, bob] = await openTogether(t, "one\ntwo\n", "rena", "reto");
   await whileOffline(bob, async () => {
     await typeAt(bob, "Control+End", "3");

@@ -22,7 +22,7 @@ from penncloud.store.lsm.content_move import (
     open_contents,
 )
 from penncloud.store.lsm.store import VALUES
-from tests.tiers import second_tier
+from tests.tiers import sample, second_tier
 
 _HOLE_BYTES = 4 * 1024 * 1024
 
@@ -101,7 +101,7 @@ class InterruptionTests(MoveCase):
     def test_killed_while_the_server_works(self) -> None:
         """A server can start after every kill. What it then changes arrives too, and nothing is left."""
         self.patch(os, "fsync", lambda _: None)  # The kill of a process loses no writes.
-        for seed, name in enumerate(["big", "bigger", "data"]):
+        for seed, name in sample(enumerate(["big", "bigger", "data"]), every=3):
             self.random = random.Random(seed)
             target = self.root / name
             directory = None if name == "data" else target

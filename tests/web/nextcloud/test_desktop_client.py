@@ -71,6 +71,7 @@ class DesktopClientTests(SynchronousTestCase):
         self.sync()
         self.assertEqual(first.contents(), expected)
 
+    @second_tier
     def test_conflict(self) -> None:
         """If a file is changed on both devices, both get both contents."""
         self.first.write("report.txt", b"original")
@@ -83,6 +84,7 @@ class DesktopClientTests(SynchronousTestCase):
         self.assertEqual(len(contents), 2)
         self.assertIn(b"and by the second", contents.values())
 
+    @second_tier
     def test_restored_backup(self) -> None:
         """Devices keep the files and contents that are newer than the backup, and upload them again."""
         backups = str(Path(self.mktemp()).absolute())
