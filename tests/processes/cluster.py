@@ -50,7 +50,7 @@ _WITH_TIMEOUT = ("coordinator", "kv", "lb", "mail", "node", "status", "tablet", 
 # Commands that may keep running as the agent. With --detach, they leave that to a child.
 _STARTING = ("agent", "join", "setup", "up")
 # `penncloud join` has no option for their number.
-_NO_WORKERS = """
+NO_WORKERS = """
 try:
     from penncloud.deploy.data_directory import configuration
 except ImportError:  # 0.5 and earlier
@@ -123,7 +123,7 @@ class RunningCluster:
         ports = port_options(free_base_port())
         join = ["join", token, "--detach", "--no-systemd", f"--timeout={PATIENCE_S}", *ports]
         join += [f"--data={self.layout.root}", *options]
-        done = self.command(join, expect=expect, timeout_s=2 * PATIENCE_S, before=_NO_WORKERS)
+        done = self.command(join, expect=expect, timeout_s=2 * PATIENCE_S, before=NO_WORKERS)
         return (done.stdout + done.stderr).decode()
 
     def stop(self) -> None:

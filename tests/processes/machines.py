@@ -16,9 +16,10 @@ from twisted.trial.unittest import SkipTest
 
 from tests.harness.torture.network import NamespaceNetwork
 from tests.long import IS_LONG
-from tests.processes.cluster import FEW_HEARTBEATS, RunningCluster
+from tests.processes.cluster import FEW_HEARTBEATS, NO_WORKERS, RunningCluster
 from tests.processes.ports import SMTP_OFFSET, free_base_port, port_options
 from tests.processes.user import RequestFailed, User, url_of
+from tests.tiers import IS_FIRST_TIER
 from tests.waiting import PATIENCE_S, wait_until
 
 PASSWORD = "correct horse battery"
@@ -114,6 +115,8 @@ class Machines:
             f"--timeout={PATIENCE_S}",
             *machine.options,
             *options,
+            # Each worker would start an interpreter, and import all code.
+            before=NO_WORKERS if IS_FIRST_TIER else "",
         )
         return machine
 
