@@ -86,7 +86,7 @@ class MailTests(SynchronousTestCase):
 
 class ObjectTests(SynchronousTestCase):
     def test_overlapping_categories_are_ignored(self):
-        """With overlapping offsets, the import could decode the same long text thousands of times."""
+        """If categories could overlap, a small file could make the import decode a text many times."""
         text = "Red".encode("utf-16-le")
         for offsets, expected in (((16, 18, 20), ["R", "e", "d"]), ((16, 22, 16), [])):
             values = {CATEGORIES: (0x101F, struct.pack("<4I", 3, *offsets) + text)}
