@@ -18,6 +18,7 @@ from penncloud.deploy.cloud_access import CloudClient, read_records_key
 from penncloud.deploy.data_directory import cluster_file
 from penncloud.deploy.data_directory.configuration import public_url, read_topology
 from penncloud.deploy.data_directory.layout import Layout
+from penncloud.deploy.running_copy import refuse_command_beside_copy
 from penncloud.platform.config import (
     Cluster,
     Http,
@@ -148,7 +149,7 @@ def _get_domains(arguments: argparse.Namespace, typed: str) -> list[str]:
     return get_cluster(arguments).domains
 
 
-def get_credentials(arguments: argparse.Namespace) -> Credentials | None:
+def _get_credentials(arguments: argparse.Namespace) -> Credentials | None:
     """Return the administrator's credentials, or None for a cluster without TLS.
 
     Raises ConfigurationError.
@@ -195,6 +196,19 @@ def get_control(
     return connector_of(arguments).connect_agents(environment, directory, get_agents(arguments))
 
 
+def run_connected(
+    arguments: argparse.Namespace, command: Callable[[Environment], Awaitable[int]]
+) -> int:
+    """Run a command with the credentials for the selected cluster. Return its exit code."""
+
+    async def run(environment: Environment) -> int:
+        if not arguments.coordinators and not arguments.config:
+            await refuse_command_beside_copy(environment, Layout.at(arguments.data))
+        return await command(environment)
+
+    return connector_of(arguments).run(run, _get_credentials(arguments))
+
+
 def with_coordinators(arguments: argparse.Namespace, command: CoordinatorCommand) -> int:
     """Run a command with a connection to the coordinators. Return its exit code."""
 
@@ -219,7 +233,7 @@ def with_directory(arguments: argparse.Namespace, command: DirectoryCommand) -> 
         async with started(get_directory(arguments, environment, cluster)) as directory:
             return await command(directory, environment)
 
-    return connector_of(arguments).run(run, get_credentials(arguments))
+    return run_connected(arguments, run)
 
 
 def with_table(arguments: argparse.Namespace, command: TableCommand) -> int:
@@ -230,7 +244,7 @@ def with_table(arguments: argparse.Namespace, command: TableCommand) -> int:
         async with started(connector_of(arguments).connect_table(environment, cluster)) as table:
             return await command(table, environment)
 
-    return connector_of(arguments).run(run, get_credentials(arguments))
+    return run_connected(arguments, run)
 
 
 async def wait_for_view(

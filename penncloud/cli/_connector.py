@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-from pathlib import Path
 from typing import Final
 
 import msgspec
@@ -45,7 +44,6 @@ class Connector:
             raise Unavailable(
                 f"no cluster in {layout.root}; use --data or --coordinators ({DATA_HINT})"
             )
-        _refuse_copy(layout, document)
         cluster = read_cluster(layout)
         addresses = [address_text(entry.host, entry.port) for entry in document.coordinators]
         return msgspec.structs.replace(
@@ -63,18 +61,6 @@ class Connector:
     def public_resolver(self, environment: Environment, server: str) -> Resolver:
         """Return a resolver for the cloud's records as others see them. Raises ConfigurationError."""
         return configured_resolver(environment.reactor, server, is_public=True)
-
-
-def _refuse_copy(layout: Layout, document: cluster_file.ClusterFile) -> None:
-    """Raise Unavailable if the addresses in `cluster.json` are those of another directory's servers."""
-    if document.tls is None:
-        return
-    original = Layout(Path(document.tls.ca).parent.parent)
-    if original.cluster_file.exists() and not original.root.samefile(layout.root):
-        raise Unavailable(
-            f"{layout.root} is a copy of {original.root}, and has not been started; use --data with"
-            " the directory of the running cloud"
-        )
 
 
 def connector_of(arguments: argparse.Namespace) -> Connector:

@@ -65,7 +65,7 @@ from penncloud.deploy.dns.duty import DnsDuty
 from penncloud.deploy.floating.duty import FloatingDuty
 from penncloud.deploy.floor import check_other_machines
 from penncloud.deploy.relay.keeper import RelayKeeper
-from penncloud.deploy.running_copy import refuse_running_copy
+from penncloud.deploy.running_copy import refuse_start_beside_copy
 from penncloud.platform.addresses import local_address
 from penncloud.platform.capacity import usable_memory_bytes
 from penncloud.platform.children.supervisor import Launch, SupervisedProcess
@@ -249,7 +249,7 @@ class LocalCluster:
         await ensure_certificates(environment, layout, topology)
         ensure_records_key(environment, layout)
         as_agent = evolve(environment, credentials=agent_credentials(layout, topology))
-        await refuse_running_copy(as_agent, self._previous_topology)
+        await refuse_start_beside_copy(as_agent, self._previous_topology)
         path = str(layout.configuration(topology.agent_id))
         document = read_file(path)
         self._agent = SupervisingAgent(

@@ -131,6 +131,7 @@ class SingleTests(SynchronousTestCase):
         self.assertEqual(ada.chat_messages(), chat)
 
     def test_a_copy_of_the_directory_starts_only_when_the_original_has_stopped(self) -> None:
+        """Commands with the stopped directory do not act on the running one."""
         original = self.create_cluster()
         original.penncloud("kv", "put", "row", "column", "before the copy")
         original.stop()
@@ -141,11 +142,12 @@ class SingleTests(SynchronousTestCase):
             copy.start()
         self.assertIn("is running with a copy of this data directory", str(refusal.exception))
         original.penncloud("kv", "put", "row", "column", "after the copy")
-        refused = copy.penncloud("kv", "delete", "row", "column", expect=3)
-        self.assertIn(b"is a copy of", refused.stderr)
+        refused = copy.penncloud("kv", "delete", "row", "column", expect=2)
+        self.assertIn(b"is running with a copy of this data directory", refused.stderr)
         self.assertEqual(original.penncloud("kv", "get", "row", "column").stdout, b"after the copy")
         original.stop()
         copy.start()
+        original.penncloud("kv", "delete", "row", "column", expect=2)
         self.assertEqual(copy.penncloud("kv", "get", "row", "column").stdout, b"before the copy")
 
     def test_admin_password_is_not_kept(self) -> None:

@@ -21,7 +21,7 @@ from penncloud.cli._backup_target import (
     read_key,
     target_with_key,
 )
-from penncloud.cli._cluster import add_cluster_options, get_cluster, get_credentials
+from penncloud.cli._cluster import add_cluster_options, get_cluster, run_connected
 from penncloud.cli._command import DONE, add_command, print_list
 from penncloud.cli._connector import connector_of
 from penncloud.cli._progress import Progress
@@ -187,7 +187,7 @@ def _require_complete(arguments: argparse.Namespace, manifest: Manifest) -> None
 
 
 def _back_up(arguments: argparse.Namespace) -> int:
-    cluster, credentials = get_cluster(arguments), get_credentials(arguments)
+    cluster = get_cluster(arguments)
     traffic = Traffic(arguments.upload_limit)
 
     async def run(environment: Environment) -> int:
@@ -235,7 +235,7 @@ def _back_up(arguments: argparse.Namespace) -> int:
         files = open_target(arguments.target, traffic=traffic)
         with closing(Repository(files, key)) as repository:
             repository.open_to_write()
-            return connector_of(arguments).run(run, credentials)
+            return run_connected(arguments, run)
 
 
 def _find_key(arguments: argparse.Namespace, progress: Progress) -> RecoveryKey | None:

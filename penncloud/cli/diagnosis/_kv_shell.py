@@ -13,9 +13,8 @@ from typing import Any, Final
 from attrs import frozen
 from twisted.internet.task import deferLater
 
-from penncloud.cli._cluster import add_cluster_options, get_cluster, get_credentials
+from penncloud.cli._cluster import add_cluster_options, get_cluster, run_connected
 from penncloud.cli._command import DONE, FAILED, add_command
-from penncloud.cli._connector import connector_of
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.store.client.wire_session import WireSession
@@ -74,7 +73,7 @@ def _run(arguments: argparse.Namespace) -> int:
     async def run(environment: Environment) -> int:
         return await Shell(environment, cluster.coordinators, arguments.timeout, console).run()
 
-    return connector_of(arguments).run(run, get_credentials(arguments))
+    return run_connected(arguments, run)
 
 
 def _read() -> bytes | None:

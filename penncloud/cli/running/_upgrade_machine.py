@@ -18,8 +18,8 @@ from twisted.internet.defer import CancelledError, Deferred
 
 from penncloud.cli._cluster import (
     get_cluster,
-    get_credentials,
     get_directory,
+    run_connected,
 )
 from penncloud.cli._command import DONE, actor
 from penncloud.cli._connector import connector_of
@@ -55,7 +55,7 @@ def with_environment(
         await command(environment)
         return DONE
 
-    return connector_of(arguments).run(run, get_credentials(arguments))
+    return run_connected(arguments, run)
 
 
 @asynccontextmanager

@@ -23,9 +23,9 @@ from penncloud.deploy.data_directory.layout import Layout
 from penncloud.deploy.systemd_units import enabled_unit
 from penncloud.platform.children.commands import child_environment, python_command
 from penncloud.platform.config import Storage, read_file, read_sections, section
-from penncloud.platform.disks.lockfile import DirectoryLock
+from penncloud.platform.disks.lockfile import DirectoryLock, is_locked
 from penncloud.platform.environment import Environment
-from penncloud.platform.errors import ConfigurationError, DirectoryLocked
+from penncloud.platform.errors import ConfigurationError
 from penncloud.services.backups.plan.plan import WRITABLE_PLACES
 from penncloud.services.base.legacy import NEW_FORMATS
 from penncloud.services.base.migrations import MIGRATIONS_ROW, VERSION, Migrations, decode_version
@@ -174,7 +174,7 @@ def _is_visible(directory: Path, layout: Layout) -> bool:
 
     A systemd service has its own mounts, and in some containers it does not get later ones.
     """
-    if not _is_locked(Path(layout.root)):
+    if not is_locked(Path(layout.root)):
         return True
     root = Path(f"/proc/{layout.agent_pid()}/root")
     if not root.exists():  # Only root can look into some processes.
@@ -191,7 +191,7 @@ def _require_finalized(arguments: argparse.Namespace, servers: list[_Server]) ->
         return DONE
 
     root = servers[0].data if arguments.config else Path(arguments.data)
-    if any(_is_locked(each) for each in (root, *(server.data for server in servers))):
+    if any(is_locked(each) for each in (root, *(server.data for server in servers))):
         with_table(arguments, check)
         return
     with open_machine(root) as machine:
@@ -254,8 +254,8 @@ def _end_earlier_move(arguments: argparse.Namespace, server: _Server) -> None:
         return
     complete_switch(server.data)
     _record_place(arguments, server)
-    has_agent = not arguments.config and _is_locked(Path(arguments.data))
-    if has_agent and not _is_locked(server.data) and not is_missing(server.data / VALUES):
+    has_agent = not arguments.config and is_locked(Path(arguments.data))
+    if has_agent and not is_locked(server.data) and not is_missing(server.data / VALUES):
         _control(arguments, "start", server)
     _report_leftover(delete_old(server.data))
 
@@ -263,7 +263,7 @@ def _end_earlier_move(arguments: argparse.Namespace, server: _Server) -> None:
 @contextmanager
 def _stopped(arguments: argparse.Namespace, server: _Server) -> Iterator[None]:
     """Hold the lock of the server's data directory. A running server is stopped meanwhile."""
-    is_running = _is_locked(server.data)
+    is_running = is_locked(server.data)
     try:
         if is_running:
             _control(arguments, "stop", server)
@@ -273,7 +273,7 @@ def _stopped(arguments: argparse.Namespace, server: _Server) -> Iterator[None]:
         finally:
             lock.release()
     finally:
-        if is_running and not _is_locked(server.data):
+        if is_running and not is_locked(server.data):
             _control(arguments, "start", server)
 
 
@@ -296,14 +296,6 @@ def _control(arguments: argparse.Namespace, action: str, server: _Server) -> Non
         raise ConfigurationError(
             f"cannot {action} {server.role.id} ({reason}). Do that yourself, and run this command again"
         ) from error
-
-
-def _is_locked(directory: Path) -> bool:
-    try:
-        DirectoryLock(str(directory)).release()
-    except DirectoryLocked:
-        return True
-    return False
 
 
 def _record_place(arguments: argparse.Namespace, server: _Server) -> None:

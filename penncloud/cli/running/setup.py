@@ -52,9 +52,9 @@ from penncloud.platform.addresses import (
 )
 from penncloud.platform.children.commands import child_environment, python_command
 from penncloud.platform.config import Cluster
-from penncloud.platform.disks.lockfile import DirectoryLock
+from penncloud.platform.disks.lockfile import is_locked
 from penncloud.platform.environment import Environment
-from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
+from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.text.typed_text import read_password
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.dns_report import Provider
@@ -205,7 +205,7 @@ def run(arguments: argparse.Namespace) -> int:
         with _service_disabled(layout):
             has_url = bool(chosen_url(layout, [parse_setting(text) for text in settings]))
             _configure(layout, host, options, password if is_new else None, has_url=has_url)
-    elif not _is_running(layout):
+    elif not is_locked(layout.root):
         _start(layout)
 
     # Scripts give --admin, and must get no question, even on a terminal.
@@ -422,7 +422,7 @@ def _configure(
             "setup cannot restart a container: change .env on the host, where PENNCLOUD_OPTIONS takes"
             " options such as --advertise and --set, and run `docker compose up --detach`"
         )
-    if _is_running(layout):
+    if is_locked(layout.root):
         _penncloud("down", f"--data={layout.root}")
     used = [port for port in _PORTS if not is_port_free(host, port)]
     has_web_server = any(port in used for port in _WEB_PORTS)
@@ -462,16 +462,6 @@ def _start(layout: Layout) -> None:
         _run(["systemctl", "start", unit])
     else:
         _penncloud("up", "--detach", f"--data={layout.root}")
-
-
-def _is_running(layout: Layout) -> bool:
-    if not layout.lock.exists():
-        return False
-    try:
-        DirectoryLock(str(layout.root)).release()
-    except DirectoryLocked:
-        return True
-    return False
 
 
 def _penncloud(*arguments: str, stdin: str = "") -> None:

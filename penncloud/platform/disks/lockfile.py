@@ -45,3 +45,17 @@ class DirectoryLock:
 
     def release(self) -> None:
         os.close(self._fd)
+
+
+def is_locked(directory: Path) -> bool:
+    """Return whether a process has locked the directory. Changes no file. Raises ConfigurationError."""
+    try:
+        with (directory / "LOCK").open("rb") as file:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return True
+    except FileNotFoundError, NotADirectoryError:
+        return False
+    except OSError as error:
+        raise ConfigurationError(f"data directory {directory}: {error.strerror}") from error
+    return False
