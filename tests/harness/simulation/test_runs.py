@@ -207,6 +207,7 @@ class SeedTests(SimulationCase):
     def test_elections(self) -> None:
         self.assert_no_violations("elections", range(2))
 
+    @second_tier
     def test_services(self) -> None:
         self.assert_no_violations("services", range(1, 5))
 
