@@ -89,7 +89,7 @@ RELEASES: Final = {
     "0.6": Release("0.6.0", "8a7af79197834085faf123af399e1854da45fef9"),
     "0.7": Release("0.7.0", "73be7c579448c93751aaa01c60ec4e8bc924b742"),
     "0.8": Release("0.8.0", "6b6faf209dc96b664ed45fb736c03def5eea1959"),
-    "0.9": Release("0.9.0", "87ab523e599d3b374c207148d34daea96f8b3afd"),
+    "0.9": Release("0.9.0", "cc66d3dc8d78ac7f9b06d92216ab5663349a06f5"),
 }
 # The only release that runs beside this code, and to which an upgrade can be rolled back.
 PREVIOUS: Final = RELEASES["0.8"]
