@@ -30,6 +30,7 @@ class BoardJourney(CalendarCase):
         expect(titles(page, "To do")).to_have_text(["Poster", "Budget", "Rooms"])
         return page
 
+    @second_tier
     def test_cards_move_by_mouse_and_keyboard_and_another_tab_follows(self):
         visitor = self.new_user("bea.board")
         page, other = self.open_board(visitor), visitor.page.context.new_page()

@@ -9,6 +9,7 @@ from tests.tiers import second_tier
 
 
 class BookingJourney(MailCase):
+    @second_tier
     def test_a_visitor_books_office_hours(self) -> None:
         owner, mailbox = self.new_user("oriana"), self.new_user("kimiko")
         visitor = self.new_visitor("visitor", timezone_id="Asia/Tokyo")

@@ -62,6 +62,7 @@ class OfficeJourney(Journey):
         expect(page.get_by_role("link", name="Open the spreadsheet")).to_be_visible()
         self.check_page(treasurer)
 
+    @second_tier
     def test_a_draft_is_sent_to_each_row(self) -> None:
         sender, donor = self.new_user("mergit"), self.new_user("donata")
         page, origin = sender.page, self.origin(sender)

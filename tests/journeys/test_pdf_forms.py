@@ -34,6 +34,7 @@ class PdfJourney(FilesCase):
         expect(page.locator("[data-state]")).to_have_text("Saved")
         return in_session_of(visitor).request("GET", "/files/form.pdf").body
 
+    @second_tier
     def test_a_form_is_filled_in_and_signed(self):
         visitor = self.open_form("pernilla")
         page = visitor.page

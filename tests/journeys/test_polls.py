@@ -3,9 +3,11 @@
 from playwright.sync_api import expect
 
 from tests.journeys.chat_case import ChatCase
+from tests.tiers import second_tier
 
 
 class PollJourney(ChatCase):
+    @second_tier
     def test_votes_show_at_once(self):
         author, voter = self.with_channel("polly"), self.new_user("volker")
         self.say("volker", "polly", "Hello")

@@ -29,6 +29,7 @@ from tests.disasters import disaster
 from tests.harness.environment import environment
 from tests.processes.ports import free_ports
 from tests.processes.role_process import RoleProcess, start_role
+from tests.tiers import second_tier
 
 reactor: Any = real_reactor
 
@@ -129,6 +130,7 @@ class FailoverTests(TestCase):
             self.unconfirmed[node_id].clear()
             self.changes += 1
 
+    @second_tier
     @disaster
     async def test_leader_fails_repeatedly(self) -> None:
         """When the leader is killed or paused, no confirmed change is lost, and new changes succeed.

@@ -79,6 +79,7 @@ class PostgresTests(SynchronousTestCase):
             finally:
                 command.kill()
 
+    @second_tier
     def test_wrong_database(self) -> None:
         """`up` starts no servers if the database cannot be used, and says why."""
         cluster = RunningCluster(self.mktemp(), [])

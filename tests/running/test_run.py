@@ -19,6 +19,7 @@ from tests.running.phases import (
 )
 from tests.running.report import Report, Times
 from tests.running.run import Run
+from tests.tiers import second_tier
 
 SAMPLES = "tests.running.samples."
 
@@ -65,6 +66,7 @@ class RunTests(SynchronousTestCase):
         expected += [("test_tries_a_sample", "FAIL"), ("test_tries_all_cases", "OK")]
         self.assertEqual(results, expected)
 
+    @second_tier
     def test_a_worker_that_ends_within_a_test_fails_the_run_and_is_replaced(self):
         later = Phase("b", modules=(SAMPLES + "outcomes",), has_disasters=True)
         results = self.run_phases(Phase("a", modules=(SAMPLES + "crash",)), later)
@@ -79,6 +81,7 @@ class RunTests(SynchronousTestCase):
         self.assertEqual(self.run_phases(Phase("a")), [])
         self.assertFalse(self.report.has_passed)
 
+    @second_tier
     def test_a_detached_server_is_counted_and_ended(self):
         later = Phase("later", modules=(SAMPLES + "outcomes",), has_disasters=True)
         self.run_phases(Phase("serving", modules=(SAMPLES + "detached",)), later)
